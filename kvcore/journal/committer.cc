@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "kvcore/journal/exact_item.h"
 #include "kvcore/journal/state/majority.h"
 #include "kvcore/model/transaction.h"
 
@@ -62,21 +61,48 @@ Task<client::CommitResult> Committer::SubmitExact(client::Commit* commit, Author
   co_return result;
 }
 
-Task<client::CommitResult> Committer::SubmitLock(const client::Commit* commit, Author author,
-                                                 Order order) {
-  const client::Txn& txn = commit->txns.front();
-  const client::Write& write = txn.writes.front();
-  const client::ItemKey key(txn.pk, write.ck);
+Result<ExactItem> Committer::ReadLock(const client::Commit& commit) const {
+  const client::Txn& txn = commit.txns.front();
+  const client::ItemKey key(txn.pk, txn.writes.front().ck);
   Journal* const journal = shared_.journal;
-  const Result<ExactItem> item = journal->ReadTree(
+  Result<ExactItem> item = journal->ReadTree(
       [&] { return ExactItem::Read(*parts_.replicator->trunk(), *journal->tree(), key); });
-  if (!item.ok()) {
-    co_return FailedCommit(item.status());
-  }
+  KVFS_RETURN_IF_ERROR(item.status());
   const std::optional<client::Item> shown = item->Shown();
   if (!txn.asserts.empty() &&
       txn.asserts.front().version != (shown ? shown->version : client::VersionId())) {
-    co_return FailedCommit(Status::Conflict("a precondition of the transaction failed"));
+    return Status::Conflict("a precondition of the transaction failed");
+  }
+  return item;
+}
+
+Task<client::CommitResult> Committer::AppendLock(const client::Commit* commit, Author author) {
+  const client::Write& write = commit->txns.front().writes.front();
+  const client::ItemKey key(commit->txns.front().pk, write.ck);
+  LockTurns* const turns = parts_.replicator->lock_turns();
+  const Result<env::NodeId> arbiter = co_await turns->Take(key, Deadline());
+  if (!arbiter.ok()) {
+    co_return FailedCommit(arbiter.status());
+  }
+  const Result<ExactItem> item = ReadLock(*commit);
+  client::CommitResult result = FailedCommit(item.status());
+  if (item.ok()) {
+    client::Commit step;
+    step.may_use_reserve = commit->may_use_reserve;
+    step.txns = {item->ToJournal(write)};
+    result = co_await Append(&step, MissingChunks::kFail, author);
+    result.failed_assert = 0;
+  }
+  co_await turns->End(*arbiter, key, result.status.ok());
+  co_return result;
+}
+
+Task<client::CommitResult> Committer::SubmitLock(const client::Commit* commit, Author author,
+                                                 Order order) {
+  const client::Write& write = commit->txns.front().writes.front();
+  const Result<ExactItem> item = ReadLock(*commit);
+  if (!item.ok()) {
+    co_return FailedCommit(item.status());
   }
   client::Commit step;
   step.may_use_reserve = commit->may_use_reserve;
@@ -87,9 +113,7 @@ Task<client::CommitResult> Committer::SubmitLock(const client::Commit* commit, A
     (void)co_await IsDueToCut(&shared_, result.status);  // so that the caller can tell
   }
   if (result.status.code() == Code::kUnavailable && order != Order::kExact) {
-    step.txns = {item->ToJournal(write)};
-    result = co_await Append(&step, MissingChunks::kFail, author);
-    result.failed_assert = 0;
+    result = co_await AppendLock(commit, author);
   } else if (step.txns = {item->WithoutJournal()};
              result.status.ok() && !step.txns[0].writes.empty()) {
     // The trunk's value includes the journal's. If that stays, the next read finds both again.

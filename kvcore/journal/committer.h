@@ -6,6 +6,7 @@
 
 #include <map>
 
+#include "kvcore/journal/exact_item.h"
 #include "kvcore/journal/exact_log.h"
 #include "kvcore/journal/state/unsent_inodes.h"
 
@@ -48,6 +49,10 @@ class Committer {
 
   Task<client::CommitResult> SubmitExact(client::Commit* commit, Author author, Order order);
   Task<client::CommitResult> SubmitLock(const client::Commit* commit, Author author, Order order);
+  // Fails with kConflict unless the item has the version that the commit asserts.
+  Result<ExactItem> ReadLock(const client::Commit& commit) const;
+  // Changes a lock without a majority, when it is this node's turn.
+  Task<client::CommitResult> AppendLock(const client::Commit* commit, Author author);
   // Appends the commit to the journal, after getting the chunks that it refers to.
   Task<client::CommitResult> SubmitWithChunks(client::Commit* commit, Author author);
   Task<client::CommitResult> Append(const client::Commit* commit, MissingChunks missing,

@@ -74,7 +74,10 @@ uint64_t JournalReplica::connectivity() const {
 }
 
 bool JournalReplica::IsAbsent(uint64_t node) const {
-  return shared_.progress->ReachesMajority() && !shared_.progress->IsReachable(node);
+  // A machine that has only just started knows nothing of the others.
+  const Progress& progress = *shared_.progress;
+  const bool is_connected = progress.ReachesMajority() || progress.ReachableMembers().size() > 1;
+  return is_connected && !progress.IsHeardOf(node);
 }
 
 int64_t JournalReplica::offline_micros() const {

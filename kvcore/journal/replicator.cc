@@ -214,7 +214,7 @@ Task<env::PassResult> Replicator::KeepConnected() {
 env::BackgroundJob::Spec Replicator::UpkeepSpec() {
   const auto patience = [this] {
     int64_t micros = CanCatchUp() ? env::BackOff(parts_.jobs) : env::kUntilWoken;
-    for (const env::JobKind& kind : {kUnstashJob, kFetchJob, kKeepJob, kDropJob}) {
+    for (const env::JobKind& kind : {kUnstashJob, kSalvageJob, kFetchJob, kKeepJob, kDropJob}) {
       micros = std::min(micros, env::Job(parts_.jobs, kind).Patience());
     }
     return micros;
@@ -242,6 +242,8 @@ Task<env::PassResult> Replicator::RunUpkeep() {
   const Mode before = mode();
   const Status updated = co_await UpdateCompleteness();
   ReportCatchUp(before, updated);
+  const Result<bool> restated = co_await RestateSalvage();
+  env::Job(parts_.jobs, kSalvageJob).ReportPass(restated, kMaintainMicros);
   const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
   env::Job(parts_.jobs, kFetchJob).ReportPass(fetched, kMaintainMicros);
   const Result<bool> kept = co_await keeper_.Process();
@@ -253,6 +255,17 @@ Task<env::PassResult> Replicator::RunUpkeep() {
     (void)co_await shared_.Sleep(kMaintainMicros / 4);
   }
   co_return env::PassEnd::kUnreported;  // each step has a line of its own on the board
+}
+
+Task<Result<bool>> Replicator::RestateSalvage() {
+  if (!journal_.has_salvage()) {
+    co_return false;
+  }
+  const Status restated = co_await journal_.RestateSalvage();
+  KVFS_CO_RETURN_IF_ERROR(restated);
+  const Status synced = co_await syncer_.SyncNow();
+  KVFS_CO_RETURN_IF_ERROR(synced);
+  co_return true;
 }
 
 void Replicator::ReportCatchUp(Mode before, const Status& outcome) const {
@@ -426,7 +439,7 @@ Task<Status> Replicator::EnableCluster() {
 
 bool Replicator::Serves(Method method) {
   return method == Method::kJournalFetch || method == Method::kJournalProgress ||
-         method == Method::kJournalChunk;
+         method == Method::kJournalChunk || method == Method::kLockTurn;
 }
 
 Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes body) {
@@ -435,6 +448,12 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
     KVFS_CO_ASSIGN_OR_RETURN(auto put, ParseMessage<pb::Reference>(message));
     KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await server_.ServeChunk(from, std::move(put)));
     co_return reply.SerializeAsString();
+  }
+  if (method == Method::kLockTurn) {
+    env::Wake(parts_.jobs);  // an idle node has not noticed who has gone
+    KVFS_CO_ASSIGN_OR_RETURN(const auto asked, ParseMessage<pb::TurnRequest>(message));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto turn, lock_turns_.Serve(from, asked));
+    co_return turn.SerializeAsString();
   }
   KVFS_CO_ASSIGN_OR_RETURN(auto request, ParseMessage<pb::FetchRequest>(message));
   if (request.probe()) {
@@ -510,7 +529,8 @@ void Replicator::SetRoster(Roster roster) {
 }
 
 Fill Replicator::fill() const {
-  return mode() != Mode::kLocal || cache_.has_index() || !chunk_fetcher_.is_complete()
+  return mode() != Mode::kLocal || cache_.has_index() || !chunk_fetcher_.is_complete() ||
+                 journal_.has_salvage()
              ? Fill::kFetching
              : keeper_.fill();
 }

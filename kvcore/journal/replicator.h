@@ -15,6 +15,7 @@
 #include "kvcore/journal/content/drop_queue.h"
 #include "kvcore/journal/state/job_index.h"
 #include "kvcore/journal/state/lag.h"
+#include "kvcore/journal/state/lock_turns.h"
 #include "kvcore/journal/state/throttle.h"
 #include "kvcore/journal/sync/converter.h"
 #include "kvcore/journal/sync/journal_stream.h"
@@ -110,6 +111,7 @@ class Replicator {
   JournalStream* stream() { return &stream_; }
   RecordServer* server() { return &server_; }
   JobIndex* job_index() { return &job_index_; }
+  LockTurns* lock_turns() { return &lock_turns_; }
   ThinCache* cache() { return &cache_; }
   // Waits while a new member is copying the tree and no majority could serve its mount.
   Task<void> AwaitFirstTree();
@@ -154,6 +156,8 @@ class Replicator {
   // Catches up with the stash and a majority, fetches missing chunks and carries out drops.
   Task<env::PassResult> RunUpkeep();
   env::BackgroundJob::Spec UpkeepSpec();
+  // Returns whether the journal had any.
+  Task<Result<bool>> RestateSalvage();
   bool CanCatchUp() const;
   Task<Status> UpdateCompleteness();
   // These two wait until this node has the settings, and all records that the others may settle
@@ -203,6 +207,7 @@ class Replicator {
   Throttle throttle_;
   LagMeter lag_{shared_};
   JobIndex job_index_{shared_};
+  LockTurns lock_turns_{shared_};
   uint64_t connected_layout_ = 0;  // the version that KeepConnected() has last seen
   env::BackgroundJob connector_{parts_.scheduler, parts_.jobs, ConnectorSpec()};
   env::BackgroundJob upkeep_{parts_.scheduler, parts_.jobs, UpkeepSpec()};

@@ -43,12 +43,13 @@ enum class Method : uint8_t {
   kMergeNow = 38,
   kRelay = 39,  // to several nodes of a site
   kWatch = 48,
-  kChanged = 49,       // one way, to clients
-  kSums = 40,          // of what places hold; kvcore/antientropy
-  kPlaces = 41,        // what places hold
-  kJournalFetch = 42,  // kvcore/journal
+  kChanged = 49,          // one way, to clients
+  kSums = 40,             // of what places hold; kvcore/antientropy
+  kPlaces = 41,           // what places hold
+  kJournalFetch = 42,     // kvcore/journal
   kJournalProgress = 44,  // as kJournalFetch, but without records and so on the request lane
   kJournalChunk = 45,     // a chunk of a record, as a delta if possible
+  kLockTurn = 50,         // of a member without a majority, before it changes a lock
   kTreeRead = 46,         // of a client, where the tree is derived
   kTreeCommit = 47,
 };

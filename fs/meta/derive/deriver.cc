@@ -66,7 +66,10 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
     }
     return;
   }
-  const auto exists = [node] { return Latest(node->facts.own, pb::Fact::ATTRIBUTES) != nullptr; };
+  const auto exists = [node] {
+    return Latest(node->facts.own, pb::Fact::ATTRIBUTES) != nullptr &&
+           (node->facts.is_directory() || Latest(node->facts.own, pb::Fact::CONTENT) != nullptr);
+  };
   const bool existed = exists();
   workspace_->LoadLink(node, fact.link());
   NoteCompanions(node);

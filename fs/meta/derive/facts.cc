@@ -147,6 +147,10 @@ const pb::Fact* FindAnnotation(const Facts& facts, Kind kind, const pb::Fact& ta
   return Latest(facts, kind, TargetKey(target));
 }
 
+bool WantsName(const InodeFacts& file) {
+  return !file.links.empty() || Latest(file.own, pb::Fact::MARK) != nullptr;
+}
+
 uint64_t DraftWriterOf(const InodeFacts& file, const pb::Fact& content) {
   const bool is_draft =
       content.writer() != 0 && FindAnnotation(file.own, pb::Fact::FINISHED, content) == nullptr;

@@ -54,6 +54,8 @@ std::vector<const pb::Fact*> ValuesOf(const Facts& facts, Kind kind, ByteView ke
 const pb::Fact* Latest(const Facts& facts, Kind kind, ByteView key = {});
 const pb::Fact* FindValue(const Facts& facts, Kind kind, const pb::Stamp& stamp);
 const pb::Fact* FindAnnotation(const Facts& facts, Kind kind, const pb::Fact& target);
+// Whether a file has a place or a mark.
+bool WantsName(const InodeFacts& file);
 // Returns the node that has yet to finish the content, or 0.
 uint64_t DraftWriterOf(const InodeFacts& file, const pb::Fact& content);
 // Whether a draft of the viewer stands in the content's place.

@@ -5,6 +5,7 @@
 #include "fs/meta/derive/arrival_times.h"
 #include "fs/meta/derive/file_chunks.h"
 #include "fs/meta/derive/old_facts.h"
+#include "fs/meta/derive/salvage.h"
 #include "fs/meta/derive/translator.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
@@ -13,6 +14,27 @@
 #include "fs/meta/moments/moment_store.h"
 
 namespace kvfs::fs {
+namespace {
+
+Result<pb::FactChanges> ParseFacts(ByteView facts) {
+  pb::FactChanges changes;
+  if (!changes.ParseFromArray(facts.data(), static_cast<int>(facts.size()))) {
+    return Status::Corruption("the facts of a record are malformed");
+  }
+  KVFS_RETURN_IF_ERROR(derive::CheckChanges(changes));
+  return changes;
+}
+
+void AddSalvage(const pb::FactChanges::OfInode& inode, derive::Workspace* workspace,
+                derive::Deriver* deriver, client::Salvage* salvage) {
+  derive::Node* const node = workspace->Get({.ino = inode.ino(), .home = inode.home()});
+  const pb::FactChanges facts = derive::SalvageOf(node, workspace, deriver);
+  if (!facts.inodes().empty()) {
+    (*salvage)[inode.ino()] = facts.SerializeAsString();
+  }
+}
+
+}  // namespace
 
 bool FilesystemRules::IsDerived(ByteView pk, ByteView ck) const {
   return derive::IsDerivedItem(pk, ck);
@@ -38,15 +60,17 @@ Result<client::Translation> FilesystemRules::Translate(const std::vector<client:
 
 Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client::RecordId& record,
                                                    client::TreeReader* tree) const {
-  pb::FactChanges changes;
-  if (!changes.ParseFromArray(facts.data(), static_cast<int>(facts.size()))) {
-    return Status::Corruption("the facts of a record are malformed");
-  }
-  KVFS_RETURN_IF_ERROR(derive::CheckChanges(changes));
+  KVFS_ASSIGN_OR_RETURN(const pb::FactChanges changes, ParseFacts(facts));
   const pb::Stamp stamp = derive::ToProto({record.time, record.dot});
   derive::Workspace workspace(tree);
   KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
   derive::Deriver deriver(&workspace, name_key);
+  client::Salvage salvage;
+  for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
+    if (derive::ForgetsInodeInUse(inode, &workspace)) {
+      AddSalvage(inode, &workspace, &deriver, &salvage);
+    }
+  }
   for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
     for (const pb::FactChange& change : inode.changes()) {
       deriver.Apply({.ino = inode.ino(), .home = inode.home()}, change, stamp);
@@ -56,7 +80,37 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   if (clock_ != nullptr) {
     derive::ShowArrivalTimes(WallTime(clock_), &workspace);
   }
-  return workspace.Finish();
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, workspace.Finish());
+  effects.salvage = std::move(salvage);
+  return effects;
+}
+
+Result<client::Salvage> FilesystemRules::SalvageFor(ByteView facts,
+                                                    client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(const pb::FactChanges changes, ParseFacts(facts));
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::Workspace workspace(tree);
+  derive::Deriver deriver(&workspace, name_key);
+  client::Salvage salvage;
+  for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
+    AddSalvage(inode, &workspace, &deriver, &salvage);
+  }
+  KVFS_RETURN_IF_ERROR(workspace.Finish().status());
+  return salvage;
+}
+
+Result<client::Translation> FilesystemRules::Restate(ByteView salvage,
+                                                     const client::RecordId& record,
+                                                     client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(const pb::FactChanges changes, ParseFacts(salvage));
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::RecordDraft draft(tree, name_key, derive::ToProto({record.time, record.dot}));
+  derive::Restate(changes, &draft);
+  if (clock_ != nullptr) {
+    draft.deriver().Render();
+    derive::ShowArrivalTimes(WallTime(clock_), &draft.workspace());
+  }
+  return draft.Finish();
 }
 
 std::unique_ptr<replication::TreeHistory> FilesystemRules::NewHistory(
@@ -92,7 +146,7 @@ Result<std::vector<client::ChunkDrop>> FilesystemRules::TopChunks(uint64_t ino, 
                                                                   client::TreeReader* tree) const {
   derive::Workspace workspace(tree);
   const derive::InodeFacts& file = workspace.Get({.ino = ino, .home = home})->facts;
-  const bool is_alive = !file.links.empty() || derive::Latest(file.own, pb::Fact::MARK) != nullptr;
+  const bool is_alive = derive::WantsName(file);
   std::vector<client::ChunkDrop> chunks;
   for (const pb::Fact* content : derive::ValuesOf(file.own, pb::Fact::CONTENT)) {
     if (kept != Kept::kUnlessDeleted || is_alive ||

@@ -19,6 +19,9 @@ class FilesystemRules : public client::TreeRules {
                                         client::TreeReader* tree) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
+  Result<client::Salvage> SalvageFor(ByteView facts, client::TreeReader* tree) const override;
+  Result<client::Translation> Restate(ByteView salvage, const client::RecordId& record,
+                                      client::TreeReader* tree) const override;
   std::unique_ptr<replication::TreeHistory> NewHistory(
       replication::TreeHistory::Host host) const override;
   bool IsObsoleteItem(ByteView pk, ByteView ck) const override;

@@ -348,6 +348,9 @@ Bytes SeatId(const pb::Claim& claim) {
 }
 
 InodeView ViewFile(const InodeFacts& file, const DatabaseLookup& lookup) {
+  if (WantsName(file) && Latest(file.own, pb::Fact::CONTENT) == nullptr) {
+    return {};  // it would look empty, until the machine that has kept it states its content again
+  }
   return FileViewer(file, lookup).Run();
 }
 

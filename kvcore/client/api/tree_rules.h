@@ -49,11 +49,17 @@ struct ContentChange {
   std::vector<ChunkDrop> released;
 };
 
+// By inode: the facts that it needs to stay whole, in a form that only the rules can read. A
+// machine that returns from the past may have renamed a file that the others have forgotten
+// meanwhile.
+using Salvage = std::map<uint64_t, Bytes>;
+
 // What a record changes in the local store. nullopt erases.
 struct TreeEffects {
   std::map<Bytes, std::optional<Bytes>> rows;
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;  // by pk and ck
   std::map<uint64_t, ContentChange> contents;                     // by inode
+  Salvage salvage;  // of the inodes that the record forgets although they are in use
 };
 
 struct Translation {
@@ -83,6 +89,12 @@ class TreeRules {
   // had. Fails with kCorruption if the facts are malformed.
   virtual Result<TreeEffects> Apply(ByteView facts, const RecordId& record,
                                     TreeReader* tree) const = 0;
+
+  // Returns the salvage of the inodes that a record changes. Call it before the tree is replaced.
+  virtual Result<Salvage> SalvageFor(ByteView facts, TreeReader* tree) const = 0;
+  // Returns the facts that give one inode back what the tree has lost of its salvage.
+  virtual Result<Translation> Restate(ByteView salvage, const RecordId& record,
+                                      TreeReader* tree) const = 0;
 
   // Returns the history of a node's items, whether they are derived or not.
   virtual std::unique_ptr<replication::TreeHistory> NewHistory(

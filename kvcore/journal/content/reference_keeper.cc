@@ -55,6 +55,9 @@ Result<ReferenceKeeper::Need> ReferenceKeeper::NeedOf(const pb::PendingDrop& dro
   if (adopted_at_ != shared_.journal->content_job_count() || !shared_.journal->has_tree()) {
     return Need::kUnknown;  // a new copy may have no reference of its own yet
   }
+  if (shared_.journal->has_salvage()) {
+    return Need::kUnknown;
+  }
   const client::ChunkDrop chunk{IdOf(drop.reference()), RefOf(drop.reference())};
   // A mount that frees a deleted file ahead of its facts guards the drops.
   KVFS_ASSIGN_OR_RETURN(const Chunks tops, shared_.journal->tree()->TopChunks(

@@ -113,6 +113,10 @@ Status Journal::Load() {
   KVFS_ASSIGN_OR_RETURN(copied_, replication::DecodeCounts(copied.value_or(Bytes())));
   has_tree_ = !copied.has_value() || !copied->empty();
   is_tree_current_ = has_tree_ && CoversAll(extent_.applied, copied_);
+  const Bytes salvage = TablePrefix(Table::kSalvage);
+  const auto salvaged = store_->Scan(salvage, replication::PrefixEnd(salvage));
+  has_salvage_ = salvaged->Valid();
+  KVFS_RETURN_IF_ERROR(salvaged->status());
   ShareOldActors(&extent_);
   // What the assertions below rely on is an error when it comes from the disk.
   return CoversAll(extent_.applied, extent_.floor)
@@ -242,6 +246,9 @@ pb::Record Journal::NewRecord(const Dot& dot) const {
   record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos()));
   Counts deps = Ahead(extent_.applied, extent_.floor);
   deps.erase(dot.epoch);
+  if (dot.epoch == actor_) {  // an exact record must name all that a majority needs first
+    deps = Ahead(deps, StatedBy(actor_));
+  }
   replication::ToProto(deps, record.mutable_deps());
   return record;
 }
@@ -289,7 +296,8 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
     KVFS_RETURN_IF_ERROR(
         parts_.chunks->PlanPut(replication::FromProto(record.put_stamp()), dot, &chunk, &writes));
   }
-  KVFS_RETURN_IF_ERROR(PlanDrops(record, extent_.applied, extent_.floor, store_, &writes));
+  KVFS_RETURN_IF_ERROR(
+      PlanDrops(record, extent_.applied, extent_.floor, StatedBy(dot.epoch), store_, &writes));
   writes.push_back(WriteOf(RecordKey(dot), record.SerializeAsString()));
   writes.push_back(
       WriteOf(NumberKey(Table::kHead, dot.epoch), EncodePair(dot.counter, record.order())));
@@ -302,6 +310,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   KVFS_RETURN_IF_ERROR(parts_.history->Apply(std::move(writes), options, change).status());
 
   NotePlan(*plan);
+  NoteDependencies(record);
   drop_count_ += record.drops().empty() ? 0 : 1;
   const std::lock_guard lock(mutex_);
   Raise(&extent_.applied, dot.epoch, dot.counter);
@@ -310,6 +319,20 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
     extent_.own_bytes = record.total_bytes();
   }
   return Status::Ok();
+}
+
+const Frontier& Journal::StatedBy(uint64_t actor) const {
+  static const Frontier kNone;
+  const auto stated = stated_.find(actor);
+  return stated != stated_.end() ? stated->second : kNone;
+}
+
+void Journal::NoteDependencies(const pb::Record& record) {
+  constexpr size_t kMaxActors = 64;
+  if (stated_.size() >= kMaxActors && !stated_.contains(record.actor())) {
+    stated_.clear();  // most of them have ended
+  }
+  JoinInto(&stated_[record.actor()], replication::FromProto(record.deps()));
 }
 
 Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missing,

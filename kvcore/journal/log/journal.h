@@ -112,8 +112,13 @@ class Journal {
   bool is_tree_current() const { return is_tree_current_; }
   // These two require the write lock. The copy holds `records`; the journal skips those of `floor`,
   // and takes the others without applying them again.
-  Status DiscardTree();
+  Status DiscardTree(const Frontier& records);
   Status AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order);
+  // Whether the tree may lack the content of a file that a record here has kept alive. No chunk
+  // may be dropped meanwhile.
+  bool has_salvage() const { return has_salvage_; }
+  // Appends the records that state that content again, once the tree is current. Does not sync.
+  Task<Status> RestateSalvage();
   // Changes with each new content job.
   uint64_t content_job_count() const { return content_job_count_; }
   void NoteContentJobs() { ++content_job_count_; }
@@ -158,7 +163,14 @@ class Journal {
                       replication::CommitResult* result);
   // Call it after each change of the tree.
   void NotePlan(const TreePlan& plan);
+  const Frontier& StatedBy(uint64_t actor) const;
+  void NoteDependencies(const pb::Record& record);
   Status LoadStrongKeys();
+  // Keeps the salvage for the applied records that `records` lacks.
+  Status KeepSalvage(const Frontier& records);
+  // Handles the first salvage from `*key` on, and sets `*key` to its key. Clears has_salvage() if
+  // there is none.
+  Status RestateNext(Bytes* key);
   // Returns the next record of this actor, without changes.
   pb::Record NewRecord() const { return NewRecord({actor_, own_records() + 1}); }
   pb::Record NewRecord(const Dot& dot) const;
@@ -190,11 +202,16 @@ class Journal {
   std::shared_mutex tree_mutex_;
   std::atomic<bool> has_tree_{true};
   std::atomic<bool> is_tree_current_{true};
+  std::atomic<bool> has_salvage_{false};
   std::atomic<uint64_t> content_job_count_{0};
 
   env::AsyncMutex write_lock_;
   Frontier copied_;   // the records that came with a copy of the tree; guarded by write_lock_
   Frontier skipped_;  // the floors that this process has jumped to; guarded by write_lock_
+  // By actor: dependencies that its records have named, and that its later ones need not repeat.
+  // Otherwise each restart would lengthen all records while a member is away. Guarded by
+  // write_lock_.
+  std::map<uint64_t, Frontier> stated_;
   // Changing extent_ requires both this and write_lock_; reading it requires either.
   mutable std::mutex mutex_;
   Extent extent_;

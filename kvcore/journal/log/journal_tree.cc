@@ -23,6 +23,7 @@ Result<bool> Journal::IsStrong(ByteView pk) const {
 }
 
 void Journal::NotePlan(const TreePlan& plan) {
+  has_salvage_ = has_salvage_ || plan.has_salvage;
   content_job_count_ += plan.has_content_jobs ? 1 : 0;
   const auto strong = plan.items.lower_bound({kStrongKeysPk, {}});
   if (strong != plan.items.end() && strong->first.first == kStrongKeysPk) {
@@ -32,7 +33,10 @@ void Journal::NotePlan(const TreePlan& plan) {
 
 // ---- Copies ----
 
-Status Journal::DiscardTree() {
+Status Journal::DiscardTree(const Frontier& records) {
+  if (has_tree_) {
+    KVFS_RETURN_IF_ERROR(KeepSalvage(records));
+  }
   const std::unique_lock lock(tree_mutex_);
   Writes writes{replication::WriteOf(TablePrefix(Table::kTreeCopy), Bytes()),
                 replication::WriteOf(TablePrefix(Table::kState), kIncompleteState)};
@@ -52,6 +56,7 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
     }
     KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRecord(*record));
     KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+    NotePlan(plan);
   }
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
   KVFS_RETURN_IF_ERROR(parts_.history->Reset());
@@ -63,6 +68,56 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
   ++content_job_count_;
   has_tree_ = true;
   is_tree_current_ = CoversAll(extent_.applied, copied_);
+  return Status::Ok();
+}
+
+// ---- Salvage ----
+
+Status Journal::KeepSalvage(const Frontier& records) {
+  RecordCursor cursor(store_, records, extent_.applied);
+  while (true) {
+    KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());
+    if (!record.has_value()) {
+      return Status::Ok();
+    }
+    KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanSalvage(*record));
+    KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+    NotePlan(plan);
+  }
+}
+
+Task<Status> Journal::RestateSalvage() {
+  Bytes key = TablePrefix(Table::kSalvage);
+  while (has_salvage_ && is_tree_current_) {
+    const auto guard = co_await write_lock_.Lock();
+    if (is_tree_current_) {
+      KVFS_CO_RETURN_IF_ERROR(RestateNext(&key));
+    }
+  }
+  co_return Status::Ok();
+}
+
+Status Journal::RestateNext(Bytes* key) {
+  const Bytes table = TablePrefix(Table::kSalvage);
+  const auto rows = store_->Scan(*key, replication::PrefixEnd(table));
+  if (!rows->Valid()) {
+    KVFS_RETURN_IF_ERROR(rows->status());
+    // A record may have added one before `*key` meanwhile.
+    has_salvage_ = std::exchange(*key, table) != table;
+    NoteDrops();
+    return Status::Ok();
+  }
+  *key = Bytes(rows->key());
+  pb::Record record = NewRecord();
+  KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRestatement(rows->value(), &record));
+  if (record.facts().empty()) {
+    return store_->Apply({replication::WriteOf(*key, std::nullopt)}, {}).status();
+  }
+  plan.writes.push_back(replication::WriteOf(*key, std::nullopt));
+  KVFS_RETURN_IF_ERROR(Measure(0, &record));
+  std::vector<replication::ChunkChange> no_chunks;
+  KVFS_RETURN_IF_ERROR(Store(record, &no_chunks, &plan, {}, {}));
+  parts_.on_items(plan, 0, nullptr);
   return Status::Ok();
 }
 

@@ -28,6 +28,7 @@ enum class Table : char {
   kUnstashing = 'u',  // the frontier up to which stashed records are being applied
   kTreeRow = 'v',     // a key of client::TreeRules -> its value
   kTreeJob = 'w',     // due, kind, id, pk, length of pk -> versioned value
+  kSalvage = 'x',     // inode -> its client::Salvage, until it has been stated again
 
   // From before the conversion, which reads and erases them.
   kReceipt = 'c',   // node -> which chunks it holds

@@ -23,7 +23,8 @@ replication::StoreWrite QueueDrop(pb::PendingDrop drop, const Counts& earlier) {
 }
 
 Status PlanDrops(const pb::Record& record, const Frontier& applied, const Frontier& floor,
-                 replication::LocalStore* store, std::vector<replication::StoreWrite>* writes) {
+                 const Frontier& stated, replication::LocalStore* store,
+                 std::vector<replication::StoreWrite>* writes) {
   const auto cancel = [&](Table table, const pb::Reference& reference) -> Status {
     Bytes key = ReferenceKey(table, IdOf(reference), RefOf(reference));
     KVFS_ASSIGN_OR_RETURN(const bool is_queued, store->Contains(key));
@@ -40,6 +41,7 @@ Status PlanDrops(const pb::Record& record, const Frontier& applied, const Fronti
   }
   // A member that has the record also has its dependencies, and its actor's earlier records.
   Counts concurrent = Ahead(Ahead(applied, floor), replication::FromProto(record.deps()));
+  concurrent = Ahead(concurrent, stated);
   concurrent.erase(record.actor());
   for (const pb::Reference& reference : record.drops()) {
     KVFS_RETURN_IF_ERROR(cancel(Table::kMissing, reference));

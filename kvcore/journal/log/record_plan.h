@@ -22,9 +22,11 @@ replication::StoreWrite QueueDrop(pb::PendingDrop drop, const Counts& earlier);
 
 // Appends the writes that queue the record's drops. A put cancels the queued drop of the same
 // reference, because the chunk is in use again; a drop ends the search for a missing chunk.
-// `applied` and `floor` are the journal's, before the record.
+// `applied` and `floor` are the journal's, before the record. `stated` are dependencies that
+// earlier records of its actor have named.
 Status PlanDrops(const pb::Record& record, const Frontier& applied, const Frontier& floor,
-                 replication::LocalStore* store, std::vector<replication::StoreWrite>* writes);
+                 const Frontier& stated, replication::LocalStore* store,
+                 std::vector<replication::StoreWrite>* writes);
 
 // Marks the drops of a commit that only checks a deleted file's version. They are carried out
 // although the facts still hold that content, unless the file has come back.

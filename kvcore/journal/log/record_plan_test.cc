@@ -18,7 +18,7 @@ Counts AwaitedByDrop(const Counts& deps, const Frontier& applied, const Frontier
   *record.add_drops() = ToReference({.id = {1}, .ref = {.home = 1, .ino = 2}});
   testing::MemoryLocalStore store;
   std::vector<replication::StoreWrite> writes;
-  EXPECT_TRUE(PlanDrops(record, applied, floor, &store, &writes).ok());
+  EXPECT_TRUE(PlanDrops(record, applied, floor, {}, &store, &writes).ok());
   return RecordsOf(*ParseDrop(writes.at(0).value));
 }
 

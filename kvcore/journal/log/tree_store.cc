@@ -74,6 +74,10 @@ TreePlan PlanEffects(client::TreeEffects effects, const client::RecordId& id,
     plan.writes.push_back(ContentJobWrite(ino, change, job));
     plan.has_content_jobs = true;
   }
+  for (auto& [ino, facts] : effects.salvage) {
+    plan.writes.push_back(replication::WriteOf(NumberKey(Table::kSalvage, ino), std::move(facts)));
+    plan.has_salvage = true;
+  }
   for (auto& [key, value] : effects.rows) {
     plan.writes.push_back(
         replication::WriteOf(TablePrefix(Table::kTreeRow) + key, std::move(value)));
@@ -313,6 +317,21 @@ Result<TreePlan> TreeStore::PlanRecord(const pb::Record& record) const {
   const client::RecordId id{{record.actor(), record.counter()}, record.time()};
   KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, rules_->Apply(record.facts(), id, &reader));
   return Plan(record, std::move(effects));
+}
+
+Result<TreePlan> TreeStore::PlanSalvage(const pb::Record& record) const {
+  Reader reader(this);
+  client::TreeEffects effects;
+  KVFS_ASSIGN_OR_RETURN(effects.salvage, rules_->SalvageFor(record.facts(), &reader));
+  return PlanEffects(std::move(effects), {}, {});
+}
+
+Result<TreePlan> TreeStore::PlanRestatement(ByteView salvage, pb::Record* record) const {
+  Reader reader(this);
+  const client::RecordId id{DotOf(*record), record->time()};
+  KVFS_ASSIGN_OR_RETURN(client::Translation translation, rules_->Restate(salvage, id, &reader));
+  record->set_facts(std::move(translation.facts));
+  return Plan(*record, std::move(translation.effects));
 }
 
 Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects) const {

@@ -19,6 +19,7 @@ struct TreePlan {
   // The items that change, with one of their new values. Jobs are left out.
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;
   bool has_content_jobs = false;
+  bool has_salvage = false;
   int64_t first_job_millis = INT64_MAX;  // when the earliest of the new jobs is due
 };
 
@@ -65,6 +66,10 @@ class TreeStore {
                               client::CommitResult* result) const;
   // Plans another actor's record, which must follow all that its author had.
   Result<TreePlan> PlanRecord(const pb::Record& record) const;
+  // Plans to keep what the inodes of a record need, should a copy of another tree lack it.
+  Result<TreePlan> PlanSalvage(const pb::Record& record) const;
+  // As PlanCommit(), for the record that states one inode's salvage again.
+  Result<TreePlan> PlanRestatement(ByteView salvage, pb::Record* record) const;
   // Plans a change of the base, as in TreeRules::Import(). `id` is new.
   Result<TreePlan> PlanImport(const std::vector<client::ItemKey>& changed,
                               const client::OldItems& before, const client::OldItems& after,

@@ -13,6 +13,8 @@ inline constexpr env::JobKind kSyncJob{"journal-sync", "write changes to the dis
 inline constexpr env::JobKind kPruneJob{"journal-prune", "delete settled changes from the journal"};
 inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received changes"};
 inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster's files"};
+inline constexpr env::JobKind kSalvageJob{"journal-salvage",
+                                          "keep files that the other machines have forgotten"};
 inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"};
 inline constexpr env::JobKind kKeepJob{"journal-keep", "fetch the content of merged files"};
 inline constexpr env::JobKind kConvertJob{"journal-convert",

@@ -9,6 +9,11 @@ bool LinkTable::Take(env::NodeId peer, const std::set<env::NodeId>& unreachable)
   return std::exchange(unreachable_[peer], unreachable) != unreachable;
 }
 
+bool LinkTable::Reaches(env::NodeId peer, env::NodeId node) const {
+  const auto report = unreachable_.find(peer);
+  return report != unreachable_.end() && !report->second.contains(node);
+}
+
 void LinkTable::PutHubsFirst(env::NodeId self, const std::set<env::NodeId>& connected,
                              std::vector<env::NodeId>* members) const {
   std::set<env::NodeId> spokes;

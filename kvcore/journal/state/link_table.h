@@ -18,6 +18,8 @@ class LinkTable {
   // answer `self`. A member that no node reaches is off, and changes nothing.
   void PutHubsFirst(env::NodeId self, const std::set<env::NodeId>& connected,
                     std::vector<env::NodeId>* members) const;
+  // Whether the peer's last report says that it reaches `node`.
+  bool Reaches(env::NodeId peer, env::NodeId node) const;
 
  private:
   std::map<env::NodeId, std::set<env::NodeId>> unreachable_;  // by reporting peer

@@ -314,6 +314,15 @@ bool Progress::IsReachable(env::NodeId node) const {
   return StagesOf(node) != nullptr;
 }
 
+bool Progress::IsHeardOf(env::NodeId node) const {
+  const bool is_member = members_->Get()->Includes(node);  // reports leave out all others
+  const std::lock_guard lock(mutex_);
+  const auto reaches_it = [&](const auto& peer) {
+    return peer.second.is_reachable && links_.Reaches(peer.first, node);
+  };
+  return StagesOf(node) != nullptr || (is_member && std::ranges::any_of(peers_, reaches_it));
+}
+
 std::vector<env::NodeId> Progress::ReachableMembers() const {
   std::vector<env::NodeId> nodes = members_->Get()->nodes;
   std::erase_if(nodes, [this](env::NodeId node) { return !IsReachable(node); });

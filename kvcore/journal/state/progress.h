@@ -98,6 +98,8 @@ class Progress {
   // The same, but two thin members reach each other only through a full one. This node counts as
   // reachable.
   bool IsReachable(env::NodeId node) const;
+  // Whether this node or a connected peer reaches the node.
+  bool IsHeardOf(env::NodeId node) const;
   // Returns 0 until the peer has reported it.
   uint64_t StoreIdOf(env::NodeId peer) const;
   std::vector<env::NodeId> ReachableMembers() const;
