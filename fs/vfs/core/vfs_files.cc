@@ -173,6 +173,9 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
   if (locks_ != nullptr) {
     co_await fence_.AwaitFenced(ref.ino);  // loading the file may have revealed a foreign write
   }
+  if (policy_.has_other_writers && (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY) {
+    co_await files_->BeginReading(ref.ino, file->file);
+  }
   const bool keep_pages = kernel_.MayKeepPages(ref.ino);
   if ((flags & O_TRUNC) != 0) {
     const Errno kept = trash_.is_on() ? co_await KeepInTrash(ref, false) : Errno();
@@ -337,6 +340,7 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
   if (file == nullptr) {
     co_return EBADF;
   }
+  files_->EndReading(file->ref.ino, file->file);
   if (file->is_stale) {
     co_return Errno(file->has_written ? ESTALE : 0);
   }
@@ -357,6 +361,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   if (file == nullptr) {
     co_return EBADF;
   }
+  files_->EndReading(file->ref.ino, file->file);
   if (locks_ != nullptr) {
     co_await DropLocksOf(file->ref, handle);
   }

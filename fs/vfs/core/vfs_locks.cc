@@ -42,6 +42,7 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
   if (locks_ == nullptr) {
     co_return ENOSYS;
   }
+  files_->EndReading(file->ref.ino, file->file);  // the holder must see the latest content
   const LockOwner owner = locks_->Owner(request.owner, request.kind);
   co_await locks_->UseHandle(file->ref, owner, handle);
   const FileLock wanted = ToLock(request, owner);

@@ -37,7 +37,7 @@ FileManagerImpl::FileManagerImpl(const FileManagerOptions& options, client::Clie
       publisher_(client, env.clock, env.scheduler, &planner_, &chunks_, &keeper_, &files_,
                  options.fold_after_micros, options.policy, options.machine),
       files_(env.scheduler),
-      space_(client, env.clock, &files_.dirty_bytes),
+      space_(client, env.clock, &files_.dirty_bytes, &files_.rewritten_bytes),
       orphans_({.client = client,
                 .clock = env.clock,
                 .files = &files_,
@@ -140,6 +140,21 @@ bool FileManagerImpl::FinishOpen(Ino ino, FileHandle handle) {
   return pin->lost_handles.empty();
 }
 
+Task<void> FileManagerImpl::BeginReading(Ino ino, FileHandle handle) {
+  constexpr int64_t kMaxReadingMicros = 1'000'000;  // a program may keep the file open for good
+  const Pin pin = files_.Find(ino);
+  const auto guard = co_await pin->publishing.Lock();  // so that no reload is half done
+  const std::lock_guard lock(pin->mutex);
+  pin->readers[handle] = env_.clock->MonotonicMicros() + kMaxReadingMicros;
+}
+
+void FileManagerImpl::EndReading(Ino ino, FileHandle handle) {
+  if (const Pin pin = options_.policy.has_other_writers ? files_.Find(ino) : Pin()) {
+    const std::lock_guard lock(pin->mutex);
+    pin->readers.erase(handle);
+  }
+}
+
 Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
   Pin pin = files_.Find(ref.ino);
   if (!pin) {
@@ -153,7 +168,8 @@ Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
       co_return false;  // it will be read when it is needed
     }
   }
-  const Errno reloaded = co_await publisher_.Reload(pin.get());
+  const Errno reloaded =
+      co_await publisher_.Reload(pin.get(), Freshness::kNow, Publisher::Readers::kAwait);
   guard.Release();
   if (reloaded == Errno(ESTALE)) {
     co_await holder_.CheckReclaimed(ref);
@@ -173,7 +189,7 @@ Task<Errno> FileManagerImpl::Load(InodeRef ref, Freshness freshness) {
       co_return ESTALE;
     }
   }
-  const Errno loaded = co_await publisher_.Reload(pin.get(), freshness);
+  const Errno loaded = co_await publisher_.Reload(pin.get(), freshness, Publisher::Readers::kAwait);
   co_return loaded;
 }
 

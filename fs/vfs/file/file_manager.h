@@ -80,6 +80,12 @@ class FileManager {
   // Gives a handle that is still being opened the present version. Returns whether all have it.
   virtual bool FinishOpen(Ino ino, FileHandle handle) = 0;
 
+  // Between these two, for at most a second, Load() and Refresh() wait before they take another
+  // mount's content. The kernel's pages are shared by all handles, so a program that opens, reads
+  // and closes the file would otherwise get parts of two versions.
+  virtual Task<void> BeginReading(Ino ino, FileHandle handle) = 0;
+  virtual void EndReading(Ino ino, FileHandle handle) = 0;
+
   virtual Task<FsResult<ReadPieces>> Read(InodeRef ref, uint64_t offset, uint64_t size) = 0;
   // Buffers the bytes (one write is never split over two publishes). ENOSPC, EFBIG, EDQUOT, EIO.
   // `append`: at the end of the file, wherever it is now. The new offset after the bytes.

@@ -25,6 +25,8 @@ class FileManagerImpl final : public FileManager {
   bool IsOpen(Ino ino) const override;
   bool HasLost(Ino ino, FileHandle handle) const override;
   bool FinishOpen(Ino ino, FileHandle handle) override;
+  Task<void> BeginReading(Ino ino, FileHandle handle) override;
+  void EndReading(Ino ino, FileHandle handle) override;
   Task<FsResult<ReadPieces>> Read(InodeRef ref, uint64_t offset, uint64_t size) override;
   Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
                                  WriteSource source) override;

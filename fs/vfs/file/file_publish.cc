@@ -71,6 +71,7 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
   options.generation = generation.get();
   std::function<void()> pop = [this, state] {
     files_.dirty_bytes.fetch_sub(state->dirty.front()->charged_bytes, std::memory_order_relaxed);
+    files_.rewritten_bytes -= state->dirty.front()->rewritten_bytes;
     state->dirty.pop_front();
     UpdateDirtyMark(state);
   };
@@ -176,6 +177,7 @@ void FileManagerImpl::DiscardDirty(FileState* state) {
 void FileManagerImpl::DropDirty(FileState* state) {
   for (const auto& generation : state->dirty) {
     files_.dirty_bytes.fetch_sub(generation->charged_bytes, std::memory_order_relaxed);
+    files_.rewritten_bytes -= generation->rewritten_bytes;
   }
   state->dirty.clear();
   UpdateDirtyMark(state);

@@ -54,6 +54,7 @@ struct Generation {
   bool sealed = false;
   std::optional<writers::Stage> ends_in;  // if it has been closed or synced since
   int64_t charged_bytes = 0;  // its share of FileTable::dirty_bytes
+  int64_t rewritten_bytes = 0;  // and of FileTable::rewritten_bytes
 
   // Only where the store is shared (appends.h). Bytes from this offset on were appended.
   std::optional<uint64_t> appended_from;
@@ -141,6 +142,10 @@ struct FileState {
   uint64_t error_sequence = 0;
   Errno last_error;
   std::map<FileHandle, uint64_t> handles;
+
+  // By handle: until when a reader keeps the content that it has opened, although another mount
+  // replaces it.
+  std::map<FileHandle, int64_t> readers;
 
   // Reading in order, for read-ahead.
   uint64_t next_read = 0;

@@ -70,6 +70,8 @@ class FileTable {
 
   // Buffered bytes of all files.
   std::atomic<int64_t> dirty_bytes{0};
+  // What publishing them stores beyond that, because a chunk is stored whole.
+  std::atomic<int64_t> rewritten_bytes{0};
 
  private:
   struct Slot {

@@ -9,6 +9,14 @@
 namespace kvfs::fs {
 namespace {
 
+// Returns the other bytes of a file of `size` bytes that lie in the chunks of a write.
+uint64_t BytesAround(const Geometry& geometry, uint64_t offset, uint64_t length, uint64_t size) {
+  const uint64_t end = offset + length;
+  const uint64_t before = std::min(offset, size) - std::min(geometry.StartOf(geometry.ChunkOf(offset)), size);
+  const uint64_t after = std::min(geometry.StartOf(geometry.ChunkCount(end)), size) - std::min(end, size);
+  return before + after;
+}
+
 // A publish may have to assemble each chunk that is touched: this bounds what that takes.
 constexpr uint64_t kMaxGenerationChunks = 256;
 
@@ -23,9 +31,15 @@ Task<FsResult<uint64_t>> FileManagerImpl::Write(InodeRef ref, uint64_t offset, B
   if (!pin.ok()) {
     co_return pin.error();
   }
-  Errno fits = co_await space_.Take(data.size());
+  uint64_t stored_bytes = data.size();
+  if (options_.policy.has_other_writers) {
+    const std::lock_guard lock((*pin)->mutex);
+    const uint64_t size = (*pin)->content->size;
+    stored_bytes += BytesAround(chunks_.geometry(), append ? size : offset, data.size(), size);
+  }
+  Errno fits = co_await space_.Take(stored_bytes);
   if (fits == Errno(ENOSPC)) {
-    fits = co_await TakeFromOrphans(data.size());
+    fits = co_await TakeFromOrphans(stored_bytes);
   }
   if (!fits.ok()) {
     co_return fits;
@@ -118,6 +132,14 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
     const int64_t added = static_cast<int64_t>(generation.buffer.memory_bytes()) - before;
     generation.charged_bytes += added;
     files_.dirty_bytes.fetch_add(added, std::memory_order_relaxed);
+    if (options_.policy.has_other_writers) {  // a standalone mount has overlay blocks instead
+      const uint64_t stored = std::min(generation.buffer.chunk_count() * chunks_.geometry().chunk_bytes,
+                                       std::max(pin->content->size, generation.buffer.end()));
+      const int64_t rewritten = std::min(static_cast<int64_t>(stored) - generation.charged_bytes,
+                                         static_cast<int64_t>(pin->content->size));
+      const int64_t charged = std::max<int64_t>(rewritten, 0);
+      files_.rewritten_bytes += charged - std::exchange(generation.rewritten_bytes, charged);
+    }
     if (append && options_.policy.has_other_writers) {
       generation.appended_from = generation.appended_from.value_or(offset);
       generation.unfinished_by = source.may_continue ? source.handle : 0;

@@ -13,6 +13,7 @@
 #include "fs/vfs/file/appends.h"
 #include "fs/vfs/file/content_description.h"
 #include "fs/vfs/file/lost_version.h"
+#include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
 namespace {
@@ -53,15 +54,30 @@ Task<Errno> Publisher::Load(FileState* state) {
   co_return loaded;
 }
 
-Task<Errno> Publisher::Reload(FileState* state, Freshness freshness) {
-  Errno reloaded = co_await TryReload(state, freshness);
+Task<Errno> Publisher::Reload(FileState* state, Freshness freshness, Readers readers) {
+  Errno reloaded = co_await TryReload(state, freshness, readers);
   for (int attempt = 1; reloaded == kRetry && attempt < kMaxAttempts; ++attempt) {
-    reloaded = co_await TryReload(state, Freshness::kNow);
+    reloaded = co_await TryReload(state, Freshness::kNow, readers);
   }
   co_return reloaded == kRetry ? Errno(EIO) : reloaded;
 }
 
-Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
+Task<bool> Publisher::AwaitReaders(FileState* state) {
+  constexpr int64_t kPollMicros = 500;
+  for (bool has_waited = false;; has_waited = true) {
+    {
+      const int64_t now = clock_->MonotonicMicros();
+      const std::lock_guard lock(state->mutex);
+      std::erase_if(state->readers, [now](const auto& reader) { return reader.second <= now; });
+      if (state->readers.empty()) {
+        co_return has_waited;
+      }
+    }
+    co_await env::SleepFor(scheduler_, kPollMicros);
+  }
+}
+
+Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness, Readers readers) {
   // Both at once, so that they are of one version.
   std::vector<client::ItemKey> wanted;
   wanted.push_back(keys::RecordItem(state->ref));
@@ -133,10 +149,17 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness) {
     }
     inline_bytes = std::make_shared<const Bytes>(std::move(*bytes));
   }
+  // The caller's lock keeps the content as it is.
+  const bool has_same_bytes = state->loaded && *content == *state->content &&
+                              (content->chunked || *inline_bytes == *state->inline_bytes);
+  if (readers == Readers::kAwait && state->loaded && !has_same_bytes) {
+    const bool has_waited = co_await AwaitReaders(state);
+    if (has_waited) {
+      co_return kRetry;
+    }
+  }
   std::lock_guard lock(state->mutex);
   if (state->loaded) {
-    const bool has_same_bytes =
-        *content == *state->content && (content->chunked || *inline_bytes == *state->inline_bytes);
     NoteNextVersion(client_->Now(), inode->record, has_same_bytes, state);
   }
   if (fence_ != nullptr && state->loaded) {

@@ -54,7 +54,10 @@ class Publisher {
 
   // Reads the record, if that has not been done. ESTALE: there is none.
   Task<Errno> Load(FileState* state);
-  Task<Errno> Reload(FileState* state, Freshness freshness = Freshness::kNow);
+  // Whether a new content waits for FileState::readers.
+  enum class Readers : uint8_t { kIgnore, kAwait };
+  Task<Errno> Reload(FileState* state, Freshness freshness = Freshness::kNow,
+                     Readers readers = Readers::kIgnore);
   // The line of the work index for folding the file's overlay, if nothing is written from now on.
   client::WorkKey FoldWork(InodeRef ref) const;
 
@@ -74,7 +77,9 @@ class Publisher {
   writers::Stage NextStage(FileState* state, const PublishOptions& options,
                            const pb::Inode& record) const;
   // kRetry: it changed meanwhile.
-  Task<Errno> TryReload(FileState* state, Freshness freshness);
+  Task<Errno> TryReload(FileState* state, Freshness freshness, Readers readers);
+  // Returns whether it had to wait.
+  Task<bool> AwaitReaders(FileState* state);
   // Whether `read` is older than what the open file has been written on, and only so because
   // the home that told it is behind. Notes it in the state.
   Task<bool> IsAheadOf(FileState* state, const LoadedInode* read);

@@ -33,7 +33,8 @@ Task<Errno> SpaceBudget::Take(uint64_t bytes) {
 
 int64_t SpaceBudget::CostOf(int64_t wanted) const {
   // Buffered bytes will be stored with something around them: a percent on top.
-  return wanted + buffered_->load(std::memory_order_relaxed) / 100 + kMarginBytes;
+  return wanted + rewritten_->load(std::memory_order_relaxed) +
+         buffered_->load(std::memory_order_relaxed) / 100 + kMarginBytes;
 }
 
 Task<Result<int64_t>> SpaceBudget::LeftAfter(int64_t wanted) {

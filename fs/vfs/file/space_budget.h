@@ -17,8 +17,10 @@ namespace kvfs::fs {
 class SpaceBudget {
  public:
   // `buffered`: bytes taken and not published yet.
-  SpaceBudget(client::Client* client, env::Clock* clock, const std::atomic<int64_t>* buffered)
-      : client_(client), clock_(clock), buffered_(buffered) {}
+  // `rewritten`: what publishing them stores besides.
+  SpaceBudget(client::Client* client, env::Clock* clock, const std::atomic<int64_t>* buffered,
+              const std::atomic<int64_t>* rewritten)
+      : client_(client), clock_(clock), buffered_(buffered), rewritten_(rewritten) {}
 
   // Takes `bytes` from the estimate. ENOSPC if they do not fit and nothing more can be freed.
   Task<Errno> Take(uint64_t bytes);
@@ -41,6 +43,7 @@ class SpaceBudget {
   client::Client* const client_;
   env::Clock* const clock_;
   const std::atomic<int64_t>* const buffered_;
+  const std::atomic<int64_t>* const rewritten_;
   std::function<Task<bool>(uint64_t)> make_room_;
   std::atomic<int64_t> left_{0};
   std::atomic<int64_t> refreshed_at_{INT64_MIN / 2};

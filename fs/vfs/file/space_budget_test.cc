@@ -26,12 +26,14 @@ class Disk final : public client::ForwardingClient {
   int questions = 0;
 };
 
+const std::atomic<int64_t> kNoneRewritten{0};
+
 TEST(SpaceBudget, WhatItTakesFitsThoughADiskFillsInNoTime) {
   constexpr uint64_t kStored = kMiB + 8192;  // with records and references
   testing::LocalFsStore store;
   Disk disk(store.client());
   const std::atomic<int64_t> buffered{0};
-  SpaceBudget budget(&disk, store.env().clock, &buffered);
+  SpaceBudget budget(&disk, store.env().clock, &buffered, &kNoneRewritten);
   while (store.Await(budget.Take(kMiB)).ok()) {
     ASSERT_GE(disk.available, kStored);
     disk.available -= kStored;
@@ -45,7 +47,7 @@ TEST(SpaceBudget, WaitsForGarbageBeforeItRefuses) {
   Disk disk(store.client());
   disk.garbage = std::exchange(disk.available, 0);
   const std::atomic<int64_t> buffered{0};
-  SpaceBudget budget(&disk, store.env().clock, &buffered);
+  SpaceBudget budget(&disk, store.env().clock, &buffered, &kNoneRewritten);
   EXPECT_TRUE(store.Await(budget.Take(kMiB)).ok());
 }
 
@@ -54,7 +56,7 @@ TEST(SpaceBudget, AsksAgainIfOthersTakeTheRoomThatWasMade) {
   Disk disk(store.client());
   disk.available = 0;
   const std::atomic<int64_t> buffered{0};
-  SpaceBudget budget(&disk, store.env().clock, &buffered);
+  SpaceBudget budget(&disk, store.env().clock, &buffered, &kNoneRewritten);
   int rounds = 0;
   budget.SetRoomMaker([&](uint64_t bytes) -> Task<bool> {
     disk.available = ++rounds < 5 ? 0 : bytes;

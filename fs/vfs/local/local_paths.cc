@@ -95,6 +95,13 @@ Task<FsResult<bool>> LocalPaths::FollowOne(Ino directory, const ShadowStore::Sha
 
 Task<Errno> LocalPaths::Follow() {
   const auto guard = co_await shadows_->Lock();
+  const uint64_t unions = unions_;
+  const Errno followed = co_await FollowAll();
+  followed_unions_ = unions;  // also after a failure, which the background job reports
+  co_return followed;
+}
+
+Task<Errno> LocalPaths::FollowAll() {
   const std::map<Ino, ShadowStore::Shadow> shadows = shadows_->shadows();
   std::map<Ino, Bytes> stranded;
   std::string newly_stranded;

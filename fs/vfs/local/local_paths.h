@@ -50,6 +50,9 @@ class LocalPaths {
   // Brings the shadows in line with the shared directories that have moved, gone or returned.
   Task<Errno> Follow();
   void FollowSoon();
+  // After a merge has united directories, their local names are missing until Follow() has run.
+  void NoteUnion() { ++unions_; }
+  bool lags_behind_union() const { return followed_unions_ != unions_; }
   // Has the local files' history take over the period of the shared one.
   void FollowPeriodSoon();
   // Whether a new directory of this name may be the place of stranded names.
@@ -76,7 +79,8 @@ class LocalPaths {
 
  private:
   Task<env::PassResult> FollowInBackground();
-  // Returns whether the shadow is stranded. Both require the store's lock.
+  // These three require the store's lock. The second returns whether the shadow is stranded.
+  Task<Errno> FollowAll();
   Task<FsResult<bool>> FollowOne(Ino directory, const ShadowStore::Shadow* shadow);
   Task<Errno> MoveEntries(Ino shadow, Ino to_directory);
   Task<Errno> Visit(Entry* entry, bool removes);
@@ -92,6 +96,8 @@ class LocalPaths {
   PathMover path_mover_;
   LocalHistory history_{border_};
   std::atomic<int64_t> pause_micros_{0};
+  std::atomic<uint64_t> unions_{0};
+  std::atomic<uint64_t> followed_unions_{0};
 
   mutable std::mutex mutex_;       // changing the next requires it and the store's lock
   std::map<Ino, Bytes> stranded_;  // -> the name that the directory had

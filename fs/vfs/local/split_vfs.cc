@@ -61,6 +61,10 @@ class SplitVfsImpl final : public SplitVfs {
     if (attempt == PathAttempt::kRepeated) {
       moved_.NoteRetry();
     }
+    if (paths_.lags_behind_union()) {
+      return AfterFollowing<FsResult<NodeReply>>(
+          [=, this] { return Lookup(parent, name, attempt); });
+    }
     return !IsLocalIno(parent) && shadows_.Find(parent) != 0
                ? LookUpBoth(parent, std::move(name), attempt)
                : Shown(IsLocalIno(parent),
@@ -230,6 +234,10 @@ class SplitVfsImpl final : public SplitVfs {
     if (shadows_.vfs() == nullptr) {
       return shared_->ReadDirectory(ino, handle, cookie, with_attrs, std::move(sink));
     }
+    if (paths_.lags_behind_union()) {
+      return AfterFollowing<Errno>(
+          [=, this] { return ReadDirectory(ino, handle, cookie, with_attrs, sink); });
+    }
     if (moved_.has_open()) {
       sink = ShowingOriginals(std::move(sink));
     }
@@ -305,6 +313,11 @@ class SplitVfsImpl final : public SplitVfs {
   Stats GetStats() const override { return shared_->GetStats(); }
 
  private:
+  template <typename Reply>
+  Task<Reply> AfterFollowing(std::function<Task<Reply>()> call) {
+    (void)co_await paths_.Follow();
+    co_return co_await call();
+  }
   Vfs* Of(Ino ino) const { return IsLocalIno(ino) ? shadows_.vfs() : shared_.get(); }
   // Neither store knows the number 0, so both answer ESTALE for it.
   Ino Stored(Ino ino) { return moved_.IsReplaced(ino) ? 0 : InoInStore(ino); }
@@ -429,6 +442,9 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
     if (changes.everything ||
         std::ranges::any_of(changes.records, [](InodeRef ref) { return ref.ino == ref.home; })) {
       paths_.FollowSoon();
+    }
+    if (!changes.heirs.empty() && shadows_.vfs() != nullptr) {
+      paths_.NoteUnion();
     }
     if (changes.everything || changes.history_setting) {
       paths_.FollowPeriodSoon();
