@@ -390,6 +390,8 @@ void AddFolderOptions(CLI::App* command, JoinFlags* flags) {
       ->add_option_function<std::string>("--encryption-key", set_key,
                                          "Encrypt the data directory with the key in this file")
       ->type_name("FILE");
+  command->add_flag("--dry-run,-n", flags->dry_run,
+                    "Only show what adopting the folder would do with its files");
   command->add_flag_callback(
       "--no-enable", [flags] { flags->enables = false; }, "Do not mount the folder at boot");
   const auto add_lists = [flags](const std::vector<std::string>& lists) {
@@ -560,6 +562,9 @@ Result<int> RunJoin(JoinFlags flags, bool adopts) {
   }
   if (adopts && flags.token.empty()) {  // which would mean a filesystem of its own
     return Status::InvalidArgument("the token is empty; run `kvfs invite` on the other machine");
+  }
+  if (flags.dry_run && !adopts) {
+    return Status::InvalidArgument("--dry-run needs --adopt; without that, no file is sent");
   }
   return ExitCodeOf(adopts ? Adopt(flags) : Join(flags));
 }

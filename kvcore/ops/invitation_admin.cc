@@ -290,21 +290,33 @@ Task<Status> InvitationAdmin::Allow(Placed placed) {
   co_return (co_await node_->access()->Add(std::move(placed.grant))).status();
 }
 
+Result<IssuedInvitation> InvitationAdmin::FindUsable(ByteView code, const Bytes& public_key) const {
+  KVFS_ASSIGN_OR_RETURN(const auto stored,
+                        replication::StoreItems(node_->store()).Read(InvitationKey(code)));
+  IssuedInvitation issued;
+  if (!stored.has_value() || !issued.ParseFromString(*stored)) {
+    return Status::NotFound("the inviting machine does not know the token");
+  }
+  KVFS_RETURN_IF_ERROR(CheckUsable(issued, public_key, NowMillis()));
+  return issued;
+}
+
 Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
   admin::RedeemRequest request;
+  const bool is_parsed = request.ParseFromString(body);
+  if (is_parsed && request.only_previews() && parts_.preview) {
+    KVFS_CO_RETURN_IF_ERROR(FindUsable(request.code(), {}).status());
+    co_return co_await parts_.preview(request.code());
+  }
   Grant grant;
-  if (!request.ParseFromString(body) || request.public_key().size() != grant.key.size() ||
+  if (!is_parsed || request.public_key().size() != grant.key.size() ||
       !node::IsMachineName(request.name()) || node_->access() == nullptr) {
     co_return Status::InvalidArgument("malformed request to join");
   }
   const auto guard = co_await redeeming_.Lock();
   const Bytes key = InvitationKey(request.code());
-  KVFS_CO_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(node_->store()).Read(key));
-  IssuedInvitation issued;
-  if (!stored.has_value() || !issued.ParseFromString(*stored)) {
-    co_return Status::NotFound("the inviting machine does not know the token");
-  }
-  KVFS_CO_RETURN_IF_ERROR(CheckUsable(issued, request.public_key(), NowMillis()));
+  KVFS_CO_ASSIGN_OR_RETURN(IssuedInvitation issued,
+                           FindUsable(request.code(), request.public_key()));
   std::ranges::copy(request.public_key(), grant.key.begin());
   grant.role = node::Role::kNode;
   grant.name = request.name();

@@ -27,6 +27,8 @@ class InvitationAdmin final : public AdminHandler {
     std::function<node::AccessKey(ByteView seed)> guest_key;
     // Returns a node id above the given one that was never used. Needs a majority.
     std::function<Task<Result<uint64_t>>(uint64_t)> allocate_node;
+    // Returns an encoded TreePreview for the holder of this code.
+    std::function<Task<Result<Bytes>>(Bytes code)> preview{};
   };
 
   explicit InvitationAdmin(Parts parts)
@@ -46,6 +48,8 @@ class InvitationAdmin final : public AdminHandler {
  private:
   Task<Result<admin::Invitation>> Issue(uint32_t lifetime_seconds);
   Task<Result<admin::TokensResponse>> ListOrRevoke(admin::TokensRequest request);
+  // Fails unless the machine with `public_key`, or with none any new machine, may use the code.
+  Result<node::pb::IssuedInvitation> FindUsable(ByteView code, const Bytes& public_key) const;
   struct Placed {
     node::Grant grant;
     std::optional<node::Grant> replaced;  // a lost machine of the same name

@@ -6,6 +6,8 @@ import mmap
 import os
 import shutil
 import signal
+import subprocess
+import time
 import unittest
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
@@ -79,6 +81,58 @@ class LocalFirst(OnAMount, unittest.TestCase):
             eventually(lambda: self.on(1, "test -d d"))
         eventually(lambda: self.assertEqual(self.on(1, "ls d; cat d/new"), "new\nwork\n"))
         self.assertEqual(self.on(1, "chmod 700 d; touch d/more; stat -c %a d; rm -r d"), "700\n")
+
+    def test_file_that_is_opened_read_and_closed_has_one_version(self):
+        versions = [b"a" * (600 << 10), b"b" * (200 << 10)]
+        for number, content in enumerate(versions):
+            (self.machines.base / str(number)).write_bytes(content)
+        self.on(2, "cp ../../0 f")
+        self.machines.converge()
+        script = "for i in $(seq 100); do cp ../../1 f; sleep .03; cp ../../0 f; sleep .03; done"
+        seen = set()
+        with subprocess.Popen(["sh", "-ec", script], cwd=self.machines.path(2)) as writer:
+            while writer.poll() is None:
+                with open(self.top / "f", "rb", buffering=0) as file:
+                    seen.add(file.read(1 << 20))
+        self.assertEqual({(content.count(b"a"), len(content)) for content in seen},
+                         {(600 << 10, 600 << 10), (0, 200 << 10)})
+
+    def test_verify_compares_the_files(self):
+        self.on(1, "mkdir d; echo 1 > d/f; ln d/f g; head -c 300K /dev/urandom > large")
+        with self.machines.apart():
+            for machine in (1, 2):
+                self.on(machine, "echo $M > d/f; mkdir both; touch both/$M")
+
+        def check():
+            said = self.on(1, "kvfs-admin verify --data ../data --json")
+            self.assertEqual(json.loads(said)["trees"],
+                             {"equal": [1, 2], "different": [], "skipped": [], "errors": []})
+        eventually(check)
+
+    def test_local_file_is_there_as_soon_as_its_directory_is_united(self):
+        self.on(1, "echo .env > .kvfsignore")
+        with self.machines.apart():
+            for machine in (1, 2):
+                self.on(machine, "mkdir d; touch d/$M; echo $M > d/.env")
+            self.machines.network.heal()
+            united = set()
+            deadline = time.monotonic() + 60
+            while united != {1, 2}:
+                self.assertLess(time.monotonic(), deadline)
+                for machine in (1, 2):
+                    names = os.listdir(self.machines.path(machine, "d"))
+                    if {"1", "2"} <= set(names):
+                        self.assertIn(".env", names)
+                        united.add(machine)
+
+    def test_close_stores_each_overwrite_that_write_has_accepted(self):
+        self.on(1, "kvfs history --keep off .; head -c 40M /dev/urandom > f")
+        self.machines.remount(1, "--capacity=256M")
+        self.machines.separate()
+        self.on(1, "head -c 256M /dev/urandom > filler || :; truncate -s -4M filler; sync filler")
+        with open(self.top / "f", "r+b", buffering=0) as file, contextlib.suppress(OSError):
+            for offset in range(0, 40 << 20, 128 << 10):
+                os.pwrite(file.fileno(), os.urandom(4096), offset)
 
     def chunks_on_first(self):
         checked = self.machines.run(1, "kvfs-admin", "fsck", self.top, "--json", code=None)

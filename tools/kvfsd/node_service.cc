@@ -49,6 +49,8 @@
 #include "tools/observe/pages.h"
 #include "tools/observe/process_admin.h"
 #include "transport/zmq_message_bus.h"
+#include "tools/kvfsd/tree_digest.h"
+#include "tools/kvfsd/tree_preview.h"
 
 namespace kvfs::tools {
 namespace {
@@ -387,6 +389,7 @@ class NodeServiceImpl final : public NodeService {
     addresses_.Set(bus_.get(), guard_.get(), security.keys != nullptr, security.allowed,
                    plan.seeds);
     cluster_admin_.emplace(node_.get());
+    tree_digest_.emplace(node_.get());
     layout_admin_.emplace(node_.get());
     access_admin_.emplace(node_.get());
     refusal_status_.emplace(bus_.get());
@@ -479,6 +482,7 @@ class NodeServiceImpl final : public NodeService {
     layout_admin_->RegisterWith(service);
     access_admin_->RegisterWith(service);
     invitation_admin_->RegisterWith(service);
+    service->Register(ops::AdminCommand::kTreeDigest, &*tree_digest_);
   }
 
   Status Look() override {
@@ -572,6 +576,7 @@ class NodeServiceImpl final : public NodeService {
       return GuestKeysOf(GuestSecretOf(*keys, seed)).public_key;
     };
     parts.allocate_node = [this](uint64_t above) { return cluster_admin_->AllocateNode(above); };
+    parts.preview = [this](Bytes code) { return PreviewTree(node_.get(), std::move(code)); };
     invitation_admin_.emplace(std::move(parts));
     node_->SetRedeem([this](Bytes body) { return invitation_admin_->Redeem(std::move(body)); });
   }
@@ -672,6 +677,7 @@ class NodeServiceImpl final : public NodeService {
   std::optional<ops::LayoutAdmin> layout_admin_;
   std::optional<ops::AccessAdmin> access_admin_;
   std::optional<ops::InvitationAdmin> invitation_admin_;
+  std::optional<TreeDigestAdmin> tree_digest_;
   ProcessAdmin process_admin_;
   std::unique_ptr<AdminServer> admin_server_;
   std::unique_ptr<HttpServer> http_;  // null: not asked for

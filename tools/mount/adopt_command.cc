@@ -10,6 +10,7 @@
 #include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
+#include "tools/admin/render/print.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
@@ -21,6 +22,7 @@
 #include "tools/import/import_command.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/folder/adopted_lists.h"
+#include "tools/mount/folder/adoption_preview.h"
 #include "tools/mount/folder/folder_swap.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/invite_command.h"
@@ -48,6 +50,9 @@ class Adoption {
 
   Status Run() {
     KVFS_RETURN_IF_ERROR(ReadFlags());
+    if (flags_.dry_run) {
+      return DryRun();
+    }
     KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder_));
     KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(staging_.mountpoint));  // of a run that was killed
     KVFS_RETURN_IF_ERROR(Locate());
@@ -136,6 +141,25 @@ class Adoption {
     return CheckApart({folder_, staging_.data_directory});
   }
 
+  Result<AdoptionPreview> Preview(bool compares_content) const {
+    std::optional<InviterFiles> inviter;
+    if (joins()) {
+      inviter.emplace().code = invitation_.code();
+      const std::string& tunnel = flags_.tunnel.empty() ? options_.tunnel : flags_.tunnel;
+      KVFS_ASSIGN_OR_RETURN(inviter->preview, AskForPreview(invitation_, tunnel));
+    }
+    return PreviewAdoption(folder_, lists_, inviter, compares_content);
+  }
+
+  Status DryRun() {
+    KVFS_RETURN_IF_ERROR(CheckIsPlainFolder());
+    KVFS_RETURN_IF_ERROR(CheckHoldsNothingOfKvfs(folder_));
+    KVFS_ASSIGN_OR_RETURN(lists_, ReadFolderLists(folder_));
+    KVFS_ASSIGN_OR_RETURN(const AdoptionPreview preview, Preview(/*compares_content=*/true));
+    PrintText(AdoptionPreviewText(preview, joins()));
+    return Status::Ok();
+  }
+
   // The user may have worked in the original since a run was interrupted.
   Status TakeBackMove() const {
     if (!goes_on_) {
@@ -215,7 +239,7 @@ class Adoption {
     return Status::Ok();
   }
 
-  Status Check() {
+  Status CheckIsPlainFolder() const {
     if (std::error_code error; !std::filesystem::is_directory(folder_, error)) {
       return Status::NotFound(folder_ + " is not a directory");
     }
@@ -229,6 +253,11 @@ class Adoption {
       return Status::AlreadyExists("the original is to be kept as " + aside_ +
                                    ", which exists; rename that first");
     }
+    return Status::Ok();
+  }
+
+  Status Check() {
+    KVFS_RETURN_IF_ERROR(CheckIsPlainFolder());
     if (!goes_on_ && !IsEmptyOrAbsent(staging_.data_directory)) {
       return Status::AlreadyExists("the data directory " + staging_.data_directory +
                                    " is not empty; pass --data with a new one");
@@ -315,6 +344,7 @@ class Adoption {
       PrintLine("kept both versions of " + Plural(totals.conflicts.size(), "file") +
                 "; see `kvfs conflicts`");
     }
+    PrintText(brought_back_);
     if (totals.incomplete > 0) {
       PrintLine("only root could have kept the owner or all attributes of " +
                 Plural(totals.incomplete, "file"));
@@ -340,8 +370,24 @@ class Adoption {
     return Status::Ok();
   }
 
-  Status Enter() const {
+  // A machine gets no history from before it has joined, so only the inviting one knows this.
+  Status FindBroughtBack() {
+    const Result<AdoptionPreview> preview = Preview(/*compares_content=*/false);
+    if (preview.status().code() == Code::kUnavailable) {
+      return preview.status();  // joining would wait for it once more
+    }
+    brought_back_ =
+        preview.ok()
+            ? BroughtBackText(*preview)
+            : "deleted files that came back cannot be listed: " + preview.status().message() + "\n";
+    return Status::Ok();
+  }
+
+  Status Enter() {
     if (!HasSettings()) {
+      if (!goes_on_) {  // an interrupted run may have used up the token
+        KVFS_RETURN_IF_ERROR(FindBroughtBack());
+      }
       JoinFlags join = flags_;
       join.mountpoint = staging_.mountpoint;
       join.data = staging_.data_directory;
@@ -403,6 +449,7 @@ class Adoption {
   MountPlaces staging_;
   FolderLists lists_;
   std::string left_out_;  // lines on what only the original has
+  std::string brought_back_;
   uint64_t bytes_ = 0;
   bool is_in_place_ = false;  // an interrupted run has only not mounted it
   bool goes_on_ = false;      // with the store of an interrupted run

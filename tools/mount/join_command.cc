@@ -12,6 +12,7 @@
 #include "kvcore/base/plural.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/node/store/opened_store.h"
@@ -154,17 +155,17 @@ Result<Bytes> PresentJoinKey(ClusterConnection* connection, env::NodeId inviter,
   return Present(connection, inviter, request, *keys);
 }
 
-Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation,
-                                     const admin::RedeemRequest& request, JoinKey* key,
-                                     Settings* settings, env::Env env) {
+Result<std::unique_ptr<ClusterConnection>> ConnectAsGuest(const admin::Invitation& invitation,
+                                                          std::vector<NodeAddress> seeds,
+                                                          env::Env env) {
   ConnectionOptions guest;
   guest.cluster = invitation.cluster();
   guest.find_millis = kFindInviterMillis;
-  guest.peers = settings->join;
+  guest.peers = std::move(seeds);
   guest.security.keys =
       std::make_shared<const transport::KeyPair>(GuestKeysOf(invitation.guest_secret()));
   std::ranges::copy(invitation.public_key(), guest.security.nodes[invitation.node_id()].begin());
-  const auto connection = ClusterConnection::Connect(std::move(guest), env);
+  auto connection = ClusterConnection::Connect(std::move(guest), env);
   if (connection.status().code() == Code::kUnavailable) {
     std::string addresses;
     for (const std::string& address : invitation.addresses()) {
@@ -177,6 +178,41 @@ Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation,
                                "The machine also ignores a token that was already used, has "
                                "expired or was revoked; `kvfs tokens` there lists the valid ones");
   }
+  return connection;
+}
+
+std::vector<NodeAddress> SeedsOf(const admin::Invitation& invitation) {
+  std::vector<NodeAddress> seeds;
+  for (const std::string& address : invitation.addresses()) {
+    seeds.push_back({.node = invitation.node_id(), .address = address});
+  }
+  return seeds;
+}
+
+// Adds the tunnel's ends to `seeds`. Returns null if there is no tunnel.
+Result<std::unique_ptr<SshForwarder>> OpenTunnelTo(const std::string& tunnel,
+                                                   const admin::Invitation& invitation,
+                                                   std::vector<NodeAddress>* seeds) {
+  if (tunnel.empty()) {
+    return std::unique_ptr<SshForwarder>();
+  }
+  transport::PublicKey inviter{};
+  std::ranges::copy(invitation.public_key(), inviter.begin());
+  auto forwarder = std::make_unique<SshForwarder>(
+      tunnel, [inviter](size_t /*attempt*/) { return DialOptions(inviter); }, [] {});
+  if (const Status up = forwarder->AwaitUp(); !up.ok()) {
+    return Status::Unavailable(up.message() + TunnelAdvice(tunnel));
+  }
+  for (const std::string& endpoint : TunnelEndpoints(inviter)) {
+    seeds->push_back({.node = invitation.node_id(), .address = endpoint});
+  }
+  return forwarder;
+}
+
+Result<admin::RedeemResponse> Redeem(const admin::Invitation& invitation,
+                                     const admin::RedeemRequest& request, JoinKey* key,
+                                     Settings* settings, env::Env env) {
+  const auto connection = ConnectAsGuest(invitation, settings->join, env);
   KVFS_RETURN_IF_ERROR(connection.status());
   // The address that works is tried first from now on.
   std::stable_partition(settings->join.begin(), settings->join.end(), [&](const NodeAddress& seed) {
@@ -211,16 +247,7 @@ Result<admin::RedeemResponse> RedeemThrough(const std::string& tunnel,
   if (tunnel.empty()) {
     return Redeem(invitation, request, key, settings, env);
   }
-  transport::PublicKey inviter{};
-  std::ranges::copy(invitation.public_key(), inviter.begin());
-  SshForwarder forwarder(
-      tunnel, [inviter](size_t /*attempt*/) { return DialOptions(inviter); }, [] {});
-  if (const Status up = forwarder.AwaitUp(); !up.ok()) {
-    return Status::Unavailable(up.message() + TunnelAdvice(tunnel));
-  }
-  for (const std::string& endpoint : TunnelEndpoints(inviter)) {
-    settings->join.push_back({.node = invitation.node_id(), .address = endpoint});
-  }
+  KVFS_ASSIGN_OR_RETURN(const auto forwarder, OpenTunnelTo(tunnel, invitation, &settings->join));
   auto response = Redeem(invitation, request, key, settings, env);
   // The first start needs the one that has answered. Later the node tries them all by itself.
   std::erase_if(settings->join, [first = settings->join.front().address](const NodeAddress& seed) {
@@ -252,9 +279,7 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   if (invitation.has_owner() && !ids.is_identity() && !options.explicit_names.contains("idmap")) {
     settings.options.push_back("idmap=" + fs::FormatIdMap(ids));
   }
-  for (const std::string& address : invitation.addresses()) {
-    settings.join.push_back({.node = invitation.node_id(), .address = address});
-  }
+  settings.join = SeedsOf(invitation);
   env::posix::PosixEnv env(2);
   std::error_code error;
   const bool has_files = !std::filesystem::is_empty(data_directory, error) && !error;
@@ -385,14 +410,6 @@ void FollowCopy(const std::string& data_directory, uint64_t self) {
   if (cache.ok() && !cache->thin_nodes().empty()) {
     PrintLine("the content has " + FullCopiesText(*cache));
   }
-  ops::AdminRequest request;
-  request.mutable_journal();
-  if (const auto journal = Ask(data_directory, request);
-      journal.ok() && !journal->journal().has_majority()) {
-    PrintLine(
-        "until it has been on together with more than half of the others, do not write one "
-        "database on two machines at once: locks need that majority");
-  }
 }
 
 }  // namespace
@@ -410,6 +427,21 @@ Result<admin::Invitation> ReadInvitation(const std::string& argument) {
   std::cin.read(text.data(), kMaxTokenInput);
   text.resize(static_cast<size_t>(std::cin.gcount()));
   return DecodeToken(text);
+}
+
+Result<admin::TreePreview> AskForPreview(const admin::Invitation& invitation,
+                                         const std::string& tunnel) {
+  constexpr int64_t kPreviewMicros = 300'000'000;  // up to 14 MB, on a slow link
+  std::vector<NodeAddress> seeds = SeedsOf(invitation);
+  KVFS_ASSIGN_OR_RETURN(const auto forwarder, OpenTunnelTo(tunnel, invitation, &seeds));
+  env::posix::PosixEnv env(2);
+  KVFS_ASSIGN_OR_RETURN(const auto connection, ConnectAsGuest(invitation, seeds, env.env()));
+  admin::RedeemRequest request;
+  request.set_code(invitation.code());
+  request.set_only_previews(true);
+  return journal::ParseMessage<admin::TreePreview>(env::posix::BlockingWait(
+      connection->peers()->Call(invitation.node_id(), replication::Method::kRedeem,
+                                request.SerializeAsString(), kPreviewMicros)));
 }
 
 bool AwaitFirstCopy(const std::string& data_directory, uint64_t self) {

@@ -22,11 +22,16 @@ struct JoinFlags {
   std::optional<std::string> cache;
   std::vector<std::string> option_lists;  // as for `kvfs mount -o`
   bool enables = true;
+  bool dry_run = false;      // only of Adopt()
   bool only_enrols = false;  // the caller mounts
 };
 
 // Decodes a token, or for "-" the one on standard input.
 Result<admin::Invitation> ReadInvitation(const std::string& argument);
+
+// Asks the inviting machine what it has. The token stays valid.
+Result<admin::TreePreview> AskForPreview(const admin::Invitation& invitation,
+                                         const std::string& tunnel);
 
 // Waits for the first copy of the node `self`. Returns false if that has stalled.
 bool AwaitFirstCopy(const std::string& data_directory, uint64_t self);

@@ -60,6 +60,8 @@ Task<Status> CacheAdmin::Serve(const Request* request, admin::CacheStatus* statu
       co_return co_await Measure(status);
     case Request::FETCH:
       if (cache()->is_on()) {
+        // A report that was held up, as by a pause, may be older than the others' latest changes.
+        (void)co_await parts_.node->journal()->ExchangeProgress();
         status->set_awaited_pass(parts_.files->prefetcher()->Hurry());
       }
       co_return Status::Ok();
@@ -236,8 +238,10 @@ void CacheAdmin::Describe(admin::CacheStatus* status) const {
   status->set_is_thin(members->thin.contains(self) && !will_be_full);
   status->set_is_filling(will_be_full && !members->HoldsAllContent(self));
   const auto whole = [&](const std::vector<env::NodeId>& nodes) {
-    return std::ranges::count_if(
-        nodes, [&](env::NodeId node) { return !members->filling.contains(node); });
+    return std::ranges::count_if(nodes, [&](env::NodeId node) {
+      const journal::Progress& progress = *parts_.node->journal()->shared().progress;
+      return !members->filling.contains(node) && (node == self || !progress.LacksContent(node));
+    });
   };
   status->set_full_copies(std::min(whole(members->content.sets.front()), whole(full)));
   status->mutable_thin_nodes()->Assign(members->thin.begin(), members->thin.end());

@@ -13,6 +13,7 @@
 #include "kvcore/ops/convergence.h"
 #include "tools/admin/commands/cluster/cluster_commands.h"
 #include "tools/admin/commands/cluster/explain_command.h"
+#include "tools/admin/commands/cluster/tree_comparison.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
@@ -148,14 +149,6 @@ std::string ConvergenceText(const Convergence& found) {
   return out;
 }
 
-void PrintConvergence(const AdminFlags& flags, const Convergence& found) {
-  if (flags.json) {
-    PrintJson(ConvergenceJson(found));
-  } else {
-    PrintText(ConvergenceText(found));
-  }
-}
-
 // The result of wait-converged. After a success, differing digests are only stale references, and
 // a table of them would read like a failure.
 std::string WaitResultText(const Convergence& found, bool converged) {
@@ -206,9 +199,17 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
 Result<int> VerifyCommand(const AdminFlags& flags, bool strict) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
   KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
-  PrintConvergence(flags, found);
+  KVFS_ASSIGN_OR_RETURN(const TreeComparison trees, CompareTrees(asker.get()));
+  if (flags.json) {
+    json result = ConvergenceJson(found);
+    result["converged"] = found.KeysMatch() && trees.is_sound();
+    result["trees"] = TreeComparisonJson(trees);
+    PrintJson(result);
+  } else {
+    PrintText(ConvergenceText(found) + TreeComparisonText(trees));
+  }
   const bool proved = strict ? found.KeysAndChunksMatch() : found.KeysMatch();
-  return proved ? kExitOk : kExitProblems;
+  return proved && trees.is_sound() ? kExitOk : kExitProblems;
 }
 
 Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& path,

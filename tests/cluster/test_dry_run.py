@@ -1,0 +1,51 @@
+"""`adopt --dry-run` says what adopting a folder would do, and changes nothing."""
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from folders import Folders
+
+
+class DryRun(Folders):
+    def test_adopt_names_what_stays_at_home(self):
+        self.shell(1, "echo '*.key' > .stignore; echo 1 > sub/a.key; mkdir .stversions")
+        before = self.describe(1)
+        said = self.kvfs(1, "adopt", "--dry-run")
+        self.assertRegex(said, r"would keep on this machine:\n(  .*\n)*  sub/a.key\n")
+        self.assertIn("would not keep:\n  .stversions: ", said)
+        self.assertIn("would import 47 files", said)
+        self.assertEqual(self.describe(1), before)
+        self.assertEqual([path.name for path in self.folders[1].parent.iterdir()], ["My files"])
+
+    def test_join_says_what_it_then_does(self):
+        self.shell(1, f"cp -r large holes symlink sub '{self.folders[2]}'")
+        self.kvfs(1, "adopt")
+        token = self.token()
+        self.shell(1, f"""
+            head -c 2M /dev/urandom > later; cp later '{self.folders[2]}'; sleep 2
+            rm sub/7; mv sub/8 moved; echo other > sub/9""")
+        self.shell(2, "echo SMALL > sub/small; echo 1 > new")
+        before = self.describe(2)
+        brought_back = "2 files that the other machines have deleted or moved:\n  sub/7\n  sub/8\n"
+
+        said = self.kvfs(2, "join", "--adopt", "--dry-run", token)
+        self.assertIn("would keep both versions of 2 files:\n  sub/9\n  sub/small\n", said)
+        self.assertIn("would bring back " + brought_back, said)
+        self.assertRegex(said, r"would send 5 files \(.*\); 42 already there")
+        self.assertEqual(self.describe(2), before)
+        self.assertEqual([path.name for path in self.folders[2].parent.iterdir()], ["My files"])
+
+        said = self.kvfs(2, "join", "--adopt", token)
+        self.assertRegex(said, r"verified 5 files \(.*\); 42 already there")
+        self.assertIn("kept both versions of 2 files", said)
+        self.assertIn("brought back " + brought_back, said)
+
+    def test_used_token_shows_nothing(self):
+        self.kvfs(1, "adopt")
+        token = self.token()
+        self.kvfs(1, "tokens", "--revoke=all")
+        self.assertIn("revoked", self.kvfs(2, "join", "--adopt", "--dry-run", token, code=1))
+        self.assertIn("needs --adopt", self.kvfs(2, "join", "--dry-run", token, code=1))
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,237 @@
+#include "tools/mount/folder/adoption_preview.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <set>
+
+#include "fs/chunk/tree_change.h"
+#include "fs/chunk/zeros.h"
+#include "fs/meta/model/conflict.h"
+#include "kvcore/base/hash.h"
+#include "kvcore/base/plural.h"
+#include "tools/common/cli/printable.h"
+#include "tools/common/cli/size.h"
+#include "tools/common/os/paths.h"
+#include "tools/import/local_files.h"
+#include "tools/kvfsd/tree_preview.h"
+
+namespace kvfs::tools {
+namespace {
+
+namespace stdfs = std::filesystem;
+
+// Returns the digest that the file would have in kvfs.
+Result<Bytes> DigestOfRegularFile(const std::string& path) {
+  const fs::Geometry geometry;
+  fs::TreeEdit edit;
+  fs::Content content{.chunked = true};
+  std::ifstream file(path, std::ios::binary);
+  Bytes chunk(geometry.chunk_bytes, '\0');
+  while (file.read(chunk.data(), geometry.chunk_bytes).gcount() > 0) {
+    const ByteView stored = fs::WithoutTrailingZeros(ByteView(chunk).substr(0, file.gcount()));
+    edit.chunks[edit.new_limit++] = stored.empty() ? fs::kHole : Sha256(stored);
+    content.size += file.gcount();
+  }
+  if (!file.eof()) {
+    return ErrnoStatus("cannot read " + path, errno);
+  }
+  fs::NodeSet no_nodes(geometry.fan_out);
+  const auto change = fs::PlanTreeChange(geometry, {}, 0, edit, &no_nodes);
+  if (!change.has_value()) {
+    return Status::Corruption("cannot compute the digest of " + path);
+  }
+  content.tree = change->tree;
+  fs::pb::Inode record;
+  fs::StoreContent(content, geometry, &record);
+  return fs::ContentDigest(record, {});
+}
+
+Result<Bytes> DigestOfEntry(const std::string& path, const struct stat& attr) {
+  if (S_ISREG(attr.st_mode)) {
+    return DigestOfRegularFile(path);
+  }
+  std::error_code error;
+  const std::string target = S_ISLNK(attr.st_mode) ? stdfs::read_symlink(path, error) : "";
+  if (error) {
+    return ErrnoStatus("cannot read " + path, error.value());
+  }
+  fs::pb::Inode record;
+  record.set_size(target.size());
+  return fs::ContentDigest(record, target);
+}
+
+// Returns why the entry would be left out, or "".
+std::string ObstacleOf(const std::string& path, const struct stat& attr) {
+  const int needed = S_ISDIR(attr.st_mode) ? R_OK | X_OK : R_OK;
+  if ((S_ISDIR(attr.st_mode) || S_ISREG(attr.st_mode)) && access(path.c_str(), needed) != 0) {
+    return "you cannot read it";
+  }
+  const bool is_device = S_ISCHR(attr.st_mode) || S_ISBLK(attr.st_mode);
+  return is_device && geteuid() != 0 ? "only root can make a device" : "";
+}
+
+class FolderWalk {
+ public:
+  FolderWalk(std::string folder, const std::optional<InviterFiles>& inviter, bool compares_content)
+      : folder_(std::move(folder)), compares_content_(compares_content) {
+    if (inviter.has_value()) {
+      code_ = inviter->code;
+      const admin::TreePreview& theirs = inviter->preview;
+      for (int i = 0; i < std::min(theirs.paths_size(), theirs.contents_size()); ++i) {
+        theirs_[theirs.paths(i)] = theirs.contents(i);
+      }
+    }
+  }
+
+  Result<AdoptionPreview> Run(const FolderLists& lists) {
+    for (const std::string path : {"/.stfolder", "/.stversions"}) {
+      if (PathExists(folder_ + path)) {
+        LeaveOut(path, "it is Syncthing's");
+      }
+    }
+    const HomeSurvey home = lists.is_empty() ? HomeSurvey() : SurveyHome(folder_, lists.rules);
+    for (const std::string& path : home.unreadable) {
+      LeaveOut(path, "it is ignored, and you cannot read all of it");
+    }
+    for (const HomeSurvey::Item& item : home.items) {
+      const bool has_namesake = std::ranges::any_of(item.paths, [this](const std::string& path) {
+        return MarkAt(path).value_or(kWasDeleted) != kWasDeleted;
+      });
+      for (const std::string& path : item.paths) {
+        if (has_namesake) {
+          LeaveOut(path, "it is ignored here, but the others share that name");
+        } else if (skipped_.insert(path).second) {
+          preview_.at_home.push_back(path.substr(1));
+        }
+      }
+    }
+    KVFS_RETURN_IF_ERROR(VisitEntries(""));
+    return std::move(preview_);
+  }
+
+ private:
+  void LeaveOut(const std::string& path, const std::string& reason) {
+    if (skipped_.insert(path).second) {
+      preview_.not_kept.push_back(path.substr(1) + ": " + reason);
+    }
+  }
+
+  std::optional<uint64_t> MarkAt(const std::string& path) const {
+    const auto found = theirs_.find(PreviewOfPath(code_, path));
+    return found == theirs_.end() ? std::nullopt : std::optional(found->second);
+  }
+
+  Status VisitEntries(const std::string& directory) {
+    const env::posix::UniqueFd fd = OpenQuietly(AT_FDCWD, folder_ + directory, O_DIRECTORY);
+    std::vector<std::string> names;
+    if (const int error = fd.get() < 0 ? errno : ListNames(fd.get(), &names); error != 0) {
+      return ErrnoStatus("cannot list " + folder_ + directory, error);
+    }
+    std::ranges::sort(names);
+    for (const std::string& name : names) {
+      std::string path = directory;
+      path.append("/").append(name);
+      if (!skipped_.contains(path)) {
+        KVFS_RETURN_IF_ERROR(Visit(path));
+      }
+    }
+    return Status::Ok();
+  }
+
+  Status Visit(const std::string& path) {
+    struct stat attr {};
+    if (lstat((folder_ + path).c_str(), &attr) != 0) {
+      return ErrnoStatus("cannot read " + folder_ + path, errno);
+    }
+    if (const std::string obstacle = ObstacleOf(folder_ + path, attr); !obstacle.empty()) {
+      LeaveOut(path, obstacle);
+      return Status::Ok();
+    }
+    if (geteuid() != 0 && attr.st_uid != geteuid()) {
+      preview_.not_kept.push_back(path.substr(1) + ": its owner, which only root can set");
+    }
+    if (!S_ISDIR(attr.st_mode)) {
+      return VisitFile(path, attr);
+    }
+    if (const uint64_t mark = MarkAt(path).value_or(kIsDirectory);
+        mark != kIsDirectory && mark != kWasDeleted) {
+      preview_.conflicts.push_back(path.substr(1));
+    }
+    return VisitEntries(path);
+  }
+
+  Status VisitFile(const std::string& path, const struct stat& attr) {
+    const std::optional<uint64_t> mark = MarkAt(path);
+    const bool is_list = path.substr(1) == fs::kIgnoreFileName;  // its lines are merged
+    if (mark == kWasDeleted) {
+      preview_.brought_back.push_back(path.substr(1));
+    } else if (mark == kIsUnknown || (mark.has_value() && !compares_content_)) {
+      preview_.undecided.push_back(path.substr(1));
+    } else if (mark.has_value()) {
+      KVFS_ASSIGN_OR_RETURN(const Bytes digest, DigestOfEntry(folder_ + path, attr));
+      if (*mark == PreviewOfContent(digest)) {
+        ++preview_.equal_files;
+        return Status::Ok();
+      }
+      if (!is_list) {
+        preview_.conflicts.push_back(path.substr(1));
+      }
+    }
+    ++preview_.new_files;
+    preview_.new_bytes += S_ISREG(attr.st_mode) ? attr.st_size : 0;
+    return Status::Ok();
+  }
+
+  const std::string folder_;
+  const bool compares_content_;
+  std::string code_;
+  std::map<uint64_t, uint64_t> theirs_;  // as in admin::TreePreview
+  std::set<std::string> skipped_;
+  AdoptionPreview preview_;
+};
+
+std::string Section(const std::string& heading, const std::vector<std::string>& lines) {
+  std::string text = lines.empty() ? "" : heading + ":\n";
+  for (const std::string& line : lines) {
+    text += "  " + Printable(line) + "\n";
+  }
+  return text;
+}
+
+std::string DeletedFiles(const AdoptionPreview& preview) {
+  return Plural(preview.brought_back.size(), "file") +
+         " that the other machines have deleted or moved";
+}
+
+}  // namespace
+
+Result<AdoptionPreview> PreviewAdoption(const std::string& folder, const FolderLists& lists,
+                                        const std::optional<InviterFiles>& inviter,
+                                        bool compares_content) {
+  return FolderWalk(folder, inviter, compares_content).Run(lists);
+}
+
+std::string AdoptionPreviewText(const AdoptionPreview& preview, bool joins) {
+  const std::string files =
+      Plural(preview.new_files, "file") + " (" + FormatSize(preview.new_bytes) + ")";
+  return Section("would keep on this machine", preview.at_home) +
+         Section("would keep both versions of " + Plural(preview.conflicts.size(), "file"),
+                 preview.conflicts) +
+         Section("would compare, and keep both versions if they differ", preview.undecided) +
+         Section("would bring back " + DeletedFiles(preview), preview.brought_back) +
+         Section("would not keep", preview.not_kept) +
+         (joins ? "would send " + files + "; " + std::to_string(preview.equal_files) +
+                      " already there\nnothing was changed, and the token is still valid\n"
+                : "would import " + files + ", which invited machines get\nnothing was changed\n");
+}
+
+std::string BroughtBackText(const AdoptionPreview& preview) {
+  return Section("brought back " + DeletedFiles(preview), preview.brought_back);
+}
+
+}  // namespace kvfs::tools
