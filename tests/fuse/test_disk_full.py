@@ -156,8 +156,11 @@ class DiskFull(unittest.TestCase):
         self.assertIsNone(self.put("kept", MIB))
         run(["sync", self.path("kept")])
         self.fill_from_outside()
+        reserve = os.path.join(self.mount.data, "RESERVE")
+        held = os.path.getsize(reserve)
         self.delete_for_space("first")
-        self.fill_from_outside()  # the reserve must have been refilled
+        wait_for("the refill of the reserve", lambda: os.path.getsize(reserve) >= held, 60)
+        self.fill_from_outside()
         self.delete_for_space("second")
         self.still_the_same_daemon()
         self.mount.kill()
