@@ -67,16 +67,14 @@ class Surveyor {
            faccessat(AT_FDCWD, (folder_ + path).c_str(), needed, AT_EACCESS) == 0;
   }
 
-  // Returns a line of .stignore that matches something below the directory, or null.
+  // Returns a line of .stignore that matches one of the entries or something below it, or null.
   // NOLINTNEXTLINE(misc-no-recursion): the length of a path limits the depth
-  const std::string* MatchBelow(const std::string& path) const {
-    for (const fs::IgnoreRules::Entry& entry : List(path)) {
+  const std::string* MatchAny(const std::string& path, const Entries& entries) const {
+    for (const fs::IgnoreRules::Entry& entry : entries) {
       const std::string below = path + "/" + entry.name;
-      const bool is_of_syncthing =
-          path.empty() && (entry.name == ".stfolder" || entry.name == ".stversions");
-      const std::string* line = is_of_syncthing ? nullptr : rules_.own.Match(below);
-      if (line == nullptr && S_ISDIR(entry.mode) && !is_of_syncthing) {
-        line = MatchBelow(below);
+      const std::string* line = rules_.own.Match(below);
+      if (line == nullptr && S_ISDIR(entry.mode)) {
+        line = MatchAny(below, List(below));
       }
       if (line != nullptr) {
         return line;
@@ -117,11 +115,7 @@ class Surveyor {
     survey_.items.push_back(std::move(item));
   }
 
-  void VisitGroup(const std::string& path, Entries entries, bool is_local) {
-    const std::string* const line = rules_.own.is_empty() ? nullptr : MatchBelow(path);
-    if (!is_local && line == nullptr) {
-      return;
-    }
+  void KeepGroup(const std::string& path, Entries entries, const std::string* line) {
     if (path.empty()) {
       std::erase_if(entries, [](const auto& entry) { return entry.name == fs::kIgnoreFileName; });
       Keep(path, entries, line);
@@ -155,11 +149,17 @@ class Surveyor {
   void VisitShared(const std::string& path) {
     const Entries entries = List(path);
     const fs::IgnoreRules::Choice choice = rules_.Choose(path, entries);
-    if (choice.group != nullptr) {
-      VisitGroup(path, entries, std::ranges::count(choice.is_local, true) > 0);
+    Entries of_group = entries;
+    std::erase_if(of_group, [&](const auto& entry) { return !choice.IsMember(path, entry.name); });
+    const std::string* const split_by = rules_.own.is_empty() ? nullptr : MatchAny(path, of_group);
+    if (choice.keeps_group || split_by != nullptr) {
+      KeepGroup(path, entries, split_by);
       return;
     }
     for (const auto& [name, indexes] : FileGroups(entries)) {
+      if (choice.IsMember(path, name)) {
+        continue;
+      }
       Entries members;
       const std::string* line = nullptr;
       size_t matched = 0;

@@ -45,12 +45,19 @@ struct Target {
   std::string name;  // of the topmost: its whole path
   std::string path;  // below the destination
   bool is_new = false;
-  // If it is or lies in a group that the mount can recognise only later, the main file of that.
+  // For groups that the mount can recognise only later: the main file of the one that it lies in,
+  // and its own kind.
   std::string main_file;
+  const fs::groups::DirectoryKind* group = nullptr;
   UniqueFd fd;
   std::map<std::string, std::string> renamed_databases;     // the names of their conflict copies
   std::multimap<std::string, std::string> conflict_copies;  // by the start of their stems
 
+  // Returns "" unless the entry belongs to such a group.
+  std::string MainFileFor(const std::string& entry) const {
+    return group != nullptr && group->HasMember(name, entry) ? std::string(group->markers.front())
+                                                             : main_file;
+  }
   int parent_fd() const { return parent == nullptr ? AT_FDCWD : parent->fd.get(); }
   int Open() {
     fd = OpenQuietly(parent_fd(), name, O_DIRECTORY);
@@ -125,9 +132,8 @@ class Importer {
     std::vector<std::string> names;
     int error = from.get() < 0 ? errno : ListNames(from.get(), &names);
     error = error != 0 ? error : Prepare(target);
-    const auto* const group = fs::groups::KindOfDirectory({}, {names.begin(), names.end()});
-    if (group != nullptr && !fs::groups::IsGitDirectoryName(target->name)) {
-      target->main_file = group->markers.front();
+    if (!fs::groups::IsGitDirectoryName(target->name)) {
+      target->group = fs::groups::KindOfDirectory({}, {names.begin(), names.end()});
     }
     DirectoryEntry wanted{.directory = from.get(), .name = ".", .attr = source.attr};
     const auto there = [target] { return DirectoryEntry{target->fd.get(), "."}; };
@@ -216,7 +222,7 @@ class Importer {
                    .name = name,
                    .path = placed,
                    .is_new = is_new,
-                   .main_file = target->main_file};
+                   .main_file = target->MainFileFor(name)};
       return Fill(source, path, &below);
     }
     if (name != source.name && IsSqliteDatabase(source)) {
@@ -337,14 +343,14 @@ class Importer {
       }
     };
     const bool stays_home = rival == Rival::kNone && job_.home.contains(importing_);
-    if (S_ISDIR(source.attr.st_mode) && rival == Rival::kNone && !stays_home &&
-        target->main_file.empty()) {
+    const std::string main_file = target->MainFileFor(*name);
+    if (S_ISDIR(source.attr.st_mode) && rival == Rival::kNone && !stays_home && main_file.empty()) {
       announce();
       return CopyContent(source, directory, *name, counter_);
     }
     // A merge may still be moving an earlier temporary file, so each gets a name of its own.
     ++staged_;
-    const std::string& follows = target->main_file.empty() ? *name : target->main_file;
+    const std::string& follows = main_file.empty() ? *name : main_file;
     temporary_ = fs::FormatStagedName(temporary_prefix_ + StagingNumber(), {follows, stays_home});
     bool is_staged = false;
     int error = Stage(source, directory, &is_staged);

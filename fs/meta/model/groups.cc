@@ -1,5 +1,7 @@
 #include "fs/meta/model/groups.h"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <array>
 #include <climits>
@@ -15,15 +17,22 @@ namespace {
 constexpr std::array kCompanionRoles{FileRole::kJournal, FileRole::kWal, FileRole::kWalIndex,
                                      FileRole::kLmdbLock};
 
+// See gitrepository-layout(5).
+constexpr ByteView kGitMembers =
+    "@(*HEAD|*MSG|MERGE_*|AUTO_MERGE|BISECT_*|*.lock|branches|commondir|config|config.worktree|"
+    "description|gc.*|gitdir|hooks|index|info|lfs|logs|modules|objects|packed-refs*|rebase-*|refs|"
+    "reftable|remotes|rr-cache|sequencer|shallow*|sharedindex.*|worktrees)";
+
 std::vector<DirectoryKind> MakeDirectoryKinds() {
   constexpr auto kGitMarkers = PatternsOf<FileRole::kGitRequired>();
   std::vector<DirectoryKind> kinds;
-  kinds.push_back({{kGitMarkers.begin(), kGitMarkers.end()}, {}, /*is_git=*/true});
+  kinds.push_back({{kGitMarkers.begin(), kGitMarkers.end()}, {}, kGitMembers, /*is_git=*/true});
   for (const units::Kind& unit : units::kKinds) {
     DirectoryKind& kind = kinds.emplace_back();
     std::ranges::remove_copy(unit.markers, std::back_inserter(kind.markers), ByteView());
     // Markers such as `README` and `config` also occur in ordinary directories.
     kind.proof = unit.work == unit.lock ? ByteView() : unit.work;
+    kind.members = unit.members;
   }
   return kinds;
 }
@@ -77,6 +86,11 @@ bool DirectoryKind::IsProof(ByteView name) const {
              ByteView::npos;
 }
 
+bool DirectoryKind::HasMember(ByteView directory, ByteView name) const {
+  return (is_git && IsGitDirectoryName(directory)) ||
+         fnmatch(Bytes(members).c_str(), Bytes(name).c_str(), FNM_EXTMATCH) == 0;
+}
+
 bool DirectoryKind::Describes(const std::set<Bytes>& entries) const {
   const auto is_there = [&entries](ByteView marker) { return entries.contains(Bytes(marker)); };
   const auto is_proof = [this](const Bytes& entry) { return IsProof(entry); };
@@ -95,7 +109,15 @@ bool MayCompleteDirectory(ByteView name) {
   });
 }
 
-bool IsGitDirectoryName(ByteView name) { return name.ends_with(git::kDirectoryName); }
+bool IsGitDirectoryName(ByteView name) {
+  return name.substr(name.rfind('/') + 1) == git::kDirectoryName;
+}
+
+bool MayBeMemberOfUnit(ByteView name) {
+  return std::ranges::any_of(DirectoryKinds(), [name](const DirectoryKind& kind) {
+    return !kind.is_git && kind.HasMember({}, name);
+  });
+}
 
 const DirectoryKind* KindOfDirectory(ByteView name, const std::set<Bytes>& entries) {
   for (const DirectoryKind& kind : DirectoryKinds()) {

@@ -32,5 +32,23 @@ TEST(Groups, DirectoryNeedsItsMarkersAndANumberedFile) {
   EXPECT_EQ(KindOfDirectory("r", {"README", "config", "data", "index.js"}), nullptr);
 }
 
+TEST(Groups, OtherFilesInTheDirectoryAreNoMembers) {
+  const DirectoryKind& level = *KindOfDirectory("db", {"CURRENT", "LOCK", "000003.log"});
+  EXPECT_TRUE(level.HasMember("db", "000004.ldb"));
+  EXPECT_FALSE(level.HasMember("db", "error.log"));
+  const DirectoryKind& git = *KindOfDirectory("/r/.git", {});
+  EXPECT_TRUE(git.HasMember("/r/.git", ".env"));
+  EXPECT_FALSE(git.HasMember("/r.git", ".env"));
+  EXPECT_EQ(KindOfDirectory("site.git", {"index.html"}), nullptr);
+}
+
+TEST(Groups, MarkersAreMembers) {
+  for (const DirectoryKind& kind : DirectoryKinds()) {
+    for (const ByteView marker : kind.markers) {
+      EXPECT_TRUE(kind.HasMember({}, marker)) << marker;
+    }
+  }
+}
+
 }  // namespace
 }  // namespace kvfs::fs::groups

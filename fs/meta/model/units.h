@@ -16,22 +16,39 @@ struct Kind {
   ByteView lock;                    // exists while the program runs
   bool keeps_lock_file;             // and also afterwards, so the program locks it
   ByteView work;                    // the pattern of a file that merely opening leaves empty
+  ByteView members;                 // the program's entries, as an extended pattern of fnmatch(3)
 };
 
 // LMDB needs no row, because its one file is whole on each side.
 inline constexpr auto kKinds = std::to_array<Kind>({
-    {{"CURRENT", "LOCK"}, {"LOG", "LOCK", "CURRENT"}, "LOCK", true, "*.log"},  // LevelDB, RocksDB
-    {{"tables.list"}, {"tables.list.lock"}, "tables.list.lock", false, "tables.list.lock"},  // git
+    // LevelDB and RocksDB
+    {{"CURRENT", "LOCK"},
+     {"LOG", "LOCK", "CURRENT"},
+     "LOCK",
+     true,
+     "*.log",
+     "@(CURRENT*|LOCK|LOG|LOG.old*|MANIFEST-*|OPTIONS-*|IDENTITY|+([0-9]).*|archive|lost)"},
+    // git
+    {{"tables.list"},
+     {"tables.list.lock"},
+     "tables.list.lock",
+     false,
+     "tables.list.lock",
+     "@(tables.list*|0x*)"},
+    // borg
     {{"README", "config", "data"},
      {"lock.exclusive*"},
      "lock.exclusive",
      false,
-     "index.*"},  // borg
+     "index.*",
+     "@(README|config*|data|nonce*|lock.*|@(hints|index|integrity).[0-9]*)"},
+    // Xapian
     {{"iamglass", "flintlock"},
      {"flintlock", "iamglass"},
      "flintlock",
      true,
-     "postlist.glass"},  // Xapian
+     "postlist.glass",
+     "@(iamglass|flintlock|*.glass|v*.tmp|changes*)"},
 });
 
 // Returns the kind that has this name among its openers, or null.

@@ -48,7 +48,26 @@ Task<FsResult<Border::Found>> Border::Find(Ino parent, Bytes name) {
   if (local.side != Side::kNone || IsLocalIno(parent)) {
     co_return local;
   }
-  co_return co_await FindShared(parent, std::move(name));
+  EntryName entry{parent, std::move(name)};
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_hidden, co_await IsHiddenCompanion(entry));
+  if (is_hidden) {
+    co_return Found();
+  }
+  co_return co_await FindShared(parent, std::move(entry.name));
+}
+
+// SQLite would apply the log of the shared database to the local one.
+Task<FsResult<bool>> Border::IsHiddenCompanion(EntryName entry) {
+  const std::optional<Bytes> main = groups::MainFileOf(entry.name);
+  if (!main.has_value()) {
+    co_return false;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Found local, co_await FindLocal(entry.parent, *main));
+  if (!local.may_be_database) {
+    co_return false;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Found shared, co_await FindShared(entry.parent, *main));
+  co_return shared.side == Side::kShared;
 }
 
 Task<FsResult<bool>> Border::IsListed(EntryName entry, bool is_directory) {
@@ -227,13 +246,16 @@ Task<FsResult<std::vector<Side>>> Border::SidesFor(const std::vector<TreeEntry>*
       continue;
     }
     const IgnoreRules::Choice choice = rules->Choose(path->second, entries);
-    if (choice.group != nullptr && i == top && has_chosen) {
-      continue;
-    }
+    const bool overrides_group = choice.keeps_group && i == top && has_chosen;
     for (size_t k = 0; k < below.size(); ++k) {
-      sides[below[k]] = choice.is_local[k] ? Side::kLocal : Side::kShared;
-      if (S_ISDIR(entries[k].mode) && !choice.is_local[k] && choice.group == nullptr) {
-        open[below[k]] = path->second + "/" + entries[k].name;
+      const std::string child = path->second + "/" + entries[k].name;
+      const bool is_member = choice.IsMember(path->second, entries[k].name);
+      const bool is_local = overrides_group
+                                ? !is_member && rules->Lists(child, S_ISDIR(entries[k].mode))
+                                : choice.is_local[k];
+      sides[below[k]] = is_local ? Side::kLocal : Side::kShared;
+      if (S_ISDIR(entries[k].mode) && !is_local && !is_member) {
+        open[below[k]] = child;
       }
     }
   }

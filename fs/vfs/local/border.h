@@ -37,6 +37,8 @@ class Border {
   Task<FsResult<Found>> Find(Ino parent, Bytes name);
   Task<FsResult<Found>> FindLocal(Ino parent, Bytes name);
   Task<FsResult<Found>> FindShared(Ino parent, Bytes name);
+  // Whether a shared name would be a companion of a shared database that a local file hides.
+  Task<FsResult<bool>> IsHiddenCompanion(EntryName entry);
   // Whether a new name is local, by its group or else by the lists.
   Task<FsResult<bool>> Matches(EntryName entry, bool is_directory);
   // Returns the side of the group that the name belongs to, unless it is its main file, or kNone.

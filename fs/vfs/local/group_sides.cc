@@ -25,7 +25,8 @@ struct BothListings {
   bool has_shared_files = false;
 };
 
-Task<FsResult<BothListings>> ListBothSides(Border* border, Ino directory) {
+Task<FsResult<BothListings>> ListBothSides(Border* border, Ino directory,
+                                           const groups::DirectoryKind* kind) {
   constexpr uint32_t kPageEntries = 512;
   const InodeRef shared{directory, directory};
   BothListings listing;
@@ -36,7 +37,7 @@ Task<FsResult<BothListings>> ListBothSides(Border* border, Ino directory) {
                                                   /*with_attrs=*/false, Freshness::kRecent));
     for (const DirEntry& entry : page.entries) {
       const bool is_file = entry.ref.ino != entry.ref.home;
-      listing.has_shared_files |= is_file && entry.name != kIgnoreFileName;
+      listing.has_shared_files |= is_file && kind->HasMember({}, entry.name);
       listing.names.insert(entry.name);
     }
     has_more = page.more;
@@ -60,7 +61,8 @@ Task<FsResult<DirectoryGroup>> FindDirectoryGroup(Border* border, EntryName entr
     if (!has_markers) {
       continue;
     }
-    KVFS_CO_ASSIGN_OR_RETURN(BothListings listing, co_await ListBothSides(border, entry.parent));
+    KVFS_CO_ASSIGN_OR_RETURN(BothListings listing,
+                             co_await ListBothSides(border, entry.parent, &kind));
     listing.names.insert(entry.name);
     if (kind.Describes(listing.names)) {
       KVFS_CO_ASSIGN_OR_RETURN(const Border::Found main,
@@ -79,14 +81,18 @@ Task<FsResult<Side>> SideOfEnclosingGroup(Border* border, EntryName entry) {
     const InodeRef directory{entry.parent, entry.parent};
     KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode inode,
                              co_await LoadInode(parts.client, directory, Freshness::kRecent));
-    if (inode.record.has_unit() || groups::IsGitDirectoryName(above)) {
+    if ((inode.record.has_unit() && groups::MayBeMemberOfUnit(entry.name)) ||
+        groups::IsGitDirectoryName(above)) {
       co_return Side::kShared;
     }
     KVFS_CO_ASSIGN_OR_RETURN(const DirectoryGroup group,
                              co_await FindDirectoryGroup(border, entry));
-    const size_t slash = above.rfind('/');
-    if (group.kind != nullptr || slash == ByteView::npos) {
+    if (group.kind != nullptr && group.kind->HasMember(above, entry.name)) {
       co_return group.side;
+    }
+    const size_t slash = above.rfind('/');
+    if (slash == ByteView::npos) {
+      co_return Side::kNone;
     }
     KVFS_CO_ASSIGN_OR_RETURN(const InodeRef parent,
                              co_await parts.names->ParentOf(directory, Freshness::kRecent));

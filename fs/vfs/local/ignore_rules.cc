@@ -67,11 +67,16 @@ IgnoreRules::Choice IgnoreRules::Choose(const std::string& path,
     }
   }
   Choice choice{groups::KindOfDirectory(path, names), {}};
-  if (choice.group != nullptr) {
-    choice.is_local.assign(entries.size(), KeepsGroup(*choice.group, path));
+  if (choice.group != nullptr && KeepsGroup(*choice.group, path)) {
+    choice.keeps_group = true;
+    choice.is_local.assign(entries.size(), true);
     return choice;
   }
   for (const Entry& entry : entries) {
+    if (choice.IsMember(path, entry.name)) {
+      choice.is_local.push_back(false);
+      continue;
+    }
     const std::optional<Bytes> main = groups::MainFileOf(entry.name);
     const bool follows = S_ISREG(entry.mode) && main.has_value() && databases.contains(*main);
     choice.is_local.push_back(

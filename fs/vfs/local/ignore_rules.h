@@ -22,8 +22,13 @@ struct IgnoreRules {
     uint64_t size = 0;
   };
   struct Choice {
-    const groups::DirectoryKind* group = nullptr;  // if so, everything below is on one side too
+    const groups::DirectoryKind* group = nullptr;  // if so, its members are on one side
     std::vector<bool> is_local;                    // parallel to the entries
+    bool keeps_group = false;                      // and so all entries are local
+
+    bool IsMember(ByteView directory, ByteView name) const {
+      return group != nullptr && group->HasMember(directory, name);
+    }
   };
 
   IgnoreList shared;

@@ -59,18 +59,37 @@ Task<Errno> MixedListings::ReadShared(Ino ino, uint64_t handle, uint64_t cookie,
       has_room = sink(*next, nullptr);
     }
   };
+  // A sink cannot wait, so the listing pauses at each companion of a local name.
+  std::optional<Bytes> doubtful;
+  std::map<Bytes, bool> hidden_companions;
   const DirSink merge = [&](const DirEntry& entry, const Attr* stored) {
     add_local(entry.cookie);
-    if (has_room && !local->names.contains(entry.name)) {
+    bool is_hidden = local->names.contains(entry.name);
+    const auto main = local->names.empty() ? std::nullopt : groups::MainFileOf(entry.name);
+    if (has_room && !is_hidden && main.has_value() && local->names.contains(*main)) {
+      if (!hidden_companions.contains(entry.name)) {
+        doubtful = entry.name;
+        return false;
+      }
+      is_hidden = hidden_companions[entry.name];
+    }
+    if (has_room && !is_hidden) {
       Attr attr = stored != nullptr ? *stored : Attr();
       shadows_->Overlay(&attr);
       has_room = sink(entry, stored != nullptr ? &attr : nullptr);
     } else if (has_room && stored != nullptr) {
       shared_->Forget(entry.ref.ino, 1);
     }
+    cookie = entry.cookie;
     return has_room;
   };
-  const Errno read = co_await shared_->ReadDirectory(ino, handle, cookie, with_attrs, merge);
+  Errno read = co_await shared_->ReadDirectory(ino, handle, cookie, with_attrs, merge);
+  while (read.ok() && doubtful.has_value()) {
+    const EntryName entry{ino, *std::exchange(doubtful, std::nullopt)};
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_hidden, co_await border_->IsHiddenCompanion(entry));
+    hidden_companions[entry.name] = is_hidden;
+    read = co_await shared_->ReadDirectory(ino, handle, cookie, with_attrs, merge);
+  }
   add_local(read.ok() ? UINT64_MAX : 0);
   co_return read;
 }

@@ -6,13 +6,14 @@
 #include <memory>
 #include <mutex>
 
-#include "fs/vfs/local/shadow_store.h"
+#include "fs/vfs/local/border.h"
 
 namespace kvfs::fs {
 
 class MixedListings {
  public:
-  MixedListings(Vfs* shared, const ShadowStore* shadows) : shared_(shared), shadows_(shadows) {}
+  explicit MixedListings(Border* border)
+      : border_(border), shared_(border->parts().shared), shadows_(border->parts().shadows) {}
 
   // As Vfs::ReadDirectory, with the numbers of the respective store.
   Task<Errno> ReadLocal(Ino ino, uint64_t handle, uint64_t cookie, bool with_attrs, DirSink sink);
@@ -24,6 +25,7 @@ class MixedListings {
   // directories are kept until the local store changes.
   Task<FsResult<std::shared_ptr<const LocalNames>>> NamesOf(Ino ino);
 
+  Border* const border_;
   Vfs* const shared_;
   const ShadowStore* const shadows_;
   std::mutex mutex_;  // guards the next

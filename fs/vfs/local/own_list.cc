@@ -59,6 +59,20 @@ std::u32string GlobOfLine(std::u32string_view line) {
   return U"{,**/}" + glob.substr(glob.starts_with(U"**/") ? 3 : 0);
 }
 
+// Syncthing lets the literals around a lone `**` share their slash, so that `d/**/a` matches `d/a`,
+// though only from the root. Returns that path, or "".
+std::u32string JoinedLiterals(std::u32string_view line) {
+  if (!SkipPrefix(U"/", &line)) {
+    SkipPrefix(U"**/", &line);
+  }
+  const size_t stars = line.find(U"/**/");
+  if (stars == std::u32string_view::npos || line.ends_with(U'/')) {
+    return {};
+  }
+  const std::u32string path = std::u32string(line).erase(stars, 3);
+  return path.find_first_of(U"*?[{\\") == std::u32string::npos ? path : std::u32string();
+}
+
 ByteView WithoutBlanks(ByteView text) {
   constexpr ByteView kBlanks = " \t\r";
   text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
@@ -183,12 +197,14 @@ class OwnList::Parser {
     if (line.empty()) {
       return Status::InvalidArgument("it has no pattern");
     }
-    std::u32string glob = GlobOfLine(line);
-    if (pattern.folds_case) {
-      glob = unicode::Lowered(std::move(glob));
+    for (const std::u32string& glob : {GlobOfLine(line), JoinedLiterals(line)}) {
+      if (!glob.empty()) {
+        KVFS_ASSIGN_OR_RETURN(
+            pattern.glob,
+            SyncthingGlob::Compile(pattern.folds_case ? unicode::Lowered(glob) : glob));
+        list_.patterns_.push_back(pattern);
+      }
     }
-    KVFS_ASSIGN_OR_RETURN(pattern.glob, SyncthingGlob::Compile(glob));
-    list_.patterns_.push_back(std::move(pattern));
     return Status::Ok();
   }
 

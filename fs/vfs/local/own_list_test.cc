@@ -19,6 +19,11 @@ TEST(OwnList, FirstMatchWins) {
   EXPECT_TRUE(IsIgnoredBy("*.key\n!a.key", "/d/a.key"));
 }
 
+TEST(OwnList, LiteralsAroundTwoStarsShareTheirSlash) {
+  EXPECT_TRUE(IsIgnoredBy("d/**/a.txt", "/d/a.txt"));
+  EXPECT_FALSE(IsIgnoredBy("d/**/*.txt", "/d/a.txt"));
+}
+
 TEST(OwnList, MatchesCharactersInEitherNormalForm) {
   EXPECT_TRUE(IsIgnoredBy("?rzte", "/\u00c4rzte"));
   EXPECT_TRUE(IsIgnoredBy("(?i)\u00e4rzte", "/A\u0308rzte/x"));

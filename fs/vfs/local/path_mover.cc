@@ -156,15 +156,18 @@ Task<Errno> PathMover::ShareCompanions(EntryName database) {
   co_return crossed.ok() ? Errno() : crossed.error();
 }
 
-Task<Errno> PathMover::ShareEntriesOf(std::string directory, Ino shadow) {
+Task<Errno> PathMover::ShareMembersIn(std::string directory, Ino shadow, std::string top,
+                                      const groups::DirectoryKind* kind) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto children,
                            co_await ListEntries(border_->parts().shadows->vfs(), shadow));
   Errno failure;
   for (const DirEntry& child : children) {
-    if ((directory.empty() && IsAlwaysLocal(child.name)) || ParseStagedName(child.name)) {
+    const std::string path = directory + "/" + child.name;
+    const std::string below = path.substr(top.size() + 1);
+    if (!kind->HasMember(top, below.substr(0, below.find('/'))) || ParseStagedName(child.name)) {
       continue;
     }
-    KVFS_CO_ASSIGN_OR_RETURN(const Place place, co_await Resolve(directory + "/" + child.name));
+    KVFS_CO_ASSIGN_OR_RETURN(const Place place, co_await Resolve(path));
     if (place.found.side == Side::kLocal && !place.is_above) {  // and so it is not stranded
       const std::vector<EntryName> one(1, place.entry);
       const auto crossed = co_await CrossAll(&one, Side::kShared, /*is_dry_run=*/false);
@@ -192,7 +195,7 @@ Task<Errno> PathMover::UniteDirectory(EntryName made) {
   Errno failure;
   for (const auto& [ino, shadow] : parts.shadows->shadows()) {
     if ((shadow.path + "/").starts_with(path + "/")) {
-      const Errno shared = co_await ShareEntriesOf(shadow.path, shadow.attr.ino);
+      const Errno shared = co_await ShareMembersIn(shadow.path, shadow.attr.ino, path, group.kind);
       failure = shared.ok() ? failure : shared;
     }
   }

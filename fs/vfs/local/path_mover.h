@@ -43,7 +43,9 @@ class PathMover {
                                                  bool is_dry_run);
   Task<Errno> ShareCompanions(EntryName database);
   Task<Errno> UniteDirectory(EntryName made);
-  Task<Errno> ShareEntriesOf(std::string directory, Ino shadow);
+  // `directory` is at or below `top`, which is a group of this kind.
+  Task<Errno> ShareMembersIn(std::string directory, Ino shadow, std::string top,
+                             const groups::DirectoryKind* kind);
 
   Border* const border_;
   BorderMover* const mover_;

@@ -429,7 +429,7 @@ class SplitVfsImpl final : public SplitVfs {
   MovedInodes moved_;
   BorderMover mover_;
   LocalPaths paths_;
-  MixedListings listings_{shared_.get(), &shadows_};
+  MixedListings listings_{&border_};
   LocalLocks locks_;
 };
 
@@ -510,6 +510,11 @@ Task<FsResult<NodeReply>> SplitVfsImpl::LookUpBoth(Ino parent, Bytes name, PathA
   const auto local = co_await Shown(true, shadows_.vfs()->Lookup(shadows_.Find(parent), name));
   if (local.ok() || (local.error() != Errno(ENOENT) && local.error() != Errno(ESTALE))) {
     co_return local;
+  }
+  const EntryName entry{parent, name};
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_hidden, co_await border_.IsHiddenCompanion(entry));
+  if (is_hidden) {
+    co_return Errno(ENOENT);
   }
   co_return co_await Shown(false, shared_->Lookup(parent, std::move(name), attempt));
 }
