@@ -39,6 +39,14 @@ class DryRun(Folders):
         self.assertIn("kept both versions of 2 files", said)
         self.assertIn("brought back " + brought_back, said)
 
+    def test_what_would_stop_the_command_stops_the_dry_run(self):
+        self.assertIn("inside", self.kvfs(1, "adopt", "-n", "--data", self.folders[1] / "d", code=1))
+        with open(self.folders[1] / "large"):
+            self.assertRegex(self.kvfs(1, "adopt", "-n", code=1), "would refuse.*is using")
+        self.kvfs(1, "adopt")
+        self.kvfs(1, "umount")
+        self.assertIn("is a kvfs folder already", self.kvfs(1, "adopt", "-n", code=1))
+
     def test_used_token_shows_nothing(self):
         self.kvfs(1, "adopt")
         token = self.token()

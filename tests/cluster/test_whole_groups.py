@@ -62,6 +62,24 @@ class Mounted(unittest.TestCase):
         self.on(1, "kvfs local share a.db; kvfs local share db")
         self.assertEqual(self.local(), [])
 
+    def test_local_database_does_not_use_the_log_of_a_shared_one(self):
+        self.on(1, "echo '*.db' > .stignore; sqlite3 a.db 'create table t(v); insert into t values(7), (8)'")
+        self.on(2, "crash a.db")
+        self.machines.converge()
+        self.assertEqual(self.on(1, "ls; " + COUNT.format("a.db")), "a.db\n2\n")
+        self.assertEqual(self.on(1, "crash a.db; " + COUNT.format("a.db")), "3\n")
+        self.machines.converge()
+        self.assertEqual(self.on(2, COUNT.format("a.db")), "1\n")
+
+    def test_ignored_file_beside_a_group_stays_at_home(self):
+        self.on(1, """mkdir -p ../source; for top in . ../source; do (cd $top; mkdir -p db bare/sub site.git
+                      touch db/a.own bare/sub/a.own; level db one; git init -q --bare bare
+                      touch db/b.own site.git/a.own); done; kvfs import ../source import""")
+        names = ["bare/sub/a.own", "db/a.own", "db/b.own", "site.git/a.own"]
+        self.assertCountEqual(self.local(), names + ["import/" + name for name in names])
+        self.machines.converge()
+        self.assertEqual(self.on(2, "level db; level import/db; find -name '*.own'"), "one\none\n")
+
     def test_take_asks_on_a_terminal(self):
         self.on(1, "touch note")
         for answer, code, local in ((b"\n", 1, []), (b"y\n", 0, ["note"])):
@@ -95,6 +113,15 @@ class Adopted(Folders):
         self.adopt_with(".kvfsignore")
         self.assertEqual(self.shell(2, PROGRAMS + "ls r/.git/gc.log; level db; " + COUNT.format("a.db")),
                          "r/.git/gc.log\none\n1\n")
+
+    def test_joining_list_shares_nothing_that_the_first_keeps_at_home(self):
+        self.shell(1, "echo '*.env' > .kvfsignore")
+        self.shell(2, "printf '%s\\n' '*.env' '!prod.env' '*.pdf' '!a.pdf' > .kvfsignore")
+        self.kvfs(1, "adopt")
+        self.assertIn("added 3 lines to the .kvfsignore", self.join())
+        self.shell(2, "kvfs sync .")
+        self.shell(1, "touch prod.env a.pdf b.pdf; kvfs sync .")
+        self.assertEqual(self.shell(2, "find -name '*.env' -o -name '*.pdf'"), "./a.pdf\n")
 
     def test_group_that_the_own_list_would_split_stays_at_home(self):
         said = self.adopt_with(".stignore")

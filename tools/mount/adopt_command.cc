@@ -152,12 +152,19 @@ class Adoption {
   }
 
   Status DryRun() {
+    KVFS_RETURN_IF_ERROR(Locate());
+    if (goes_on_ || is_in_place_) {
+      return Status::InvalidArgument("an interrupted run has begun to copy " + folder_ +
+                                     "; run the command without --dry-run to go on");
+    }
     KVFS_RETURN_IF_ERROR(CheckIsPlainFolder());
-    KVFS_RETURN_IF_ERROR(CheckHoldsNothingOfKvfs(folder_));
     KVFS_ASSIGN_OR_RETURN(lists_, ReadFolderLists(folder_));
     KVFS_ASSIGN_OR_RETURN(const AdoptionPreview preview, Preview(/*compares_content=*/true));
     PrintText(AdoptionPreviewText(preview, joins()));
-    return Status::Ok();
+    Status allowed = CheckIsReadable(preview);
+    allowed = allowed.ok() ? CheckCanMakeDirectory(staging_.data_directory) : allowed;
+    allowed = allowed.ok() ? Check() : allowed;
+    return allowed.ok() ? allowed : allowed.Annotate("the command would refuse");
   }
 
   // The user may have worked in the original since a run was interrupted.
@@ -314,7 +321,11 @@ class Adoption {
   Status Fill() {
     KVFS_RETURN_IF_ERROR(joins() ? Enter() : Found());
     KVFS_RETURN_IF_ERROR(ReplaceFile(ListInUse(), HashOfList(), 0600));
-    KVFS_RETURN_IF_ERROR(MergeSharedList(lists_.shared_text, staging_.mountpoint));
+    KVFS_ASSIGN_OR_RETURN(const size_t lines,
+                          MergeSharedList(lists_.shared_text, staging_.mountpoint));
+    if (joins() && lines > 0) {
+      PrintLine("added " + Plural(lines, "line") + " to the .kvfsignore that all machines obey");
+    }
     KVFS_ASSIGN_OR_RETURN(ImportJob job,
                           PlanImport({.source = folder_, .destination = staging_.mountpoint}));
     job.meeting = joins() ? Meeting::kLaterHasName : Meeting::kMirror;
@@ -375,6 +386,9 @@ class Adoption {
     const Result<AdoptionPreview> preview = Preview(/*compares_content=*/false);
     if (preview.status().code() == Code::kUnavailable) {
       return preview.status();  // joining would wait for it once more
+    }
+    if (preview.ok()) {  // the other files could not be taken back
+      KVFS_RETURN_IF_ERROR(CheckIsReadable(*preview));
     }
     brought_back_ =
         preview.ok()

@@ -10,29 +10,44 @@
 
 namespace kvfs::tools {
 
-Status MergeSharedList(const std::string& list, const std::string& mountpoint) {
+Result<size_t> MergeSharedList(const std::string& list, const std::string& mountpoint) {
   const std::string path = mountpoint + "/" + std::string(fs::kIgnoreFileName);
   std::string old;
   if (PathExists(path)) {
     KVFS_ASSIGN_OR_RETURN(old, ReadWholeFile(path));
   }
-  std::string added = list;  // a first list keeps its bytes, and the order of repeated lines
-  if (!old.empty()) {
-    const std::vector<ByteView> present = fs::LinesOfList(old);
-    added.clear();
-    for (const ByteView line : fs::LinesOfList(list)) {
-      if (!line.empty() && std::ranges::count(present, line) == 0) {
-        added.append(line).append("\n");
-      }
+  const std::vector<ByteView> present = fs::LinesOfList(old);
+  std::string merged;
+  size_t added = 0;
+  for (const ByteView line : fs::LinesOfList(list)) {
+    if (!line.empty() && std::ranges::count(present, line) == 0) {
+      merged.append(line).append("\n");
+      ++added;
     }
   }
-  if (added.empty()) {
-    return Status::Ok();
+  if (added == 0) {
+    return added;
   }
-  std::ofstream file(path, std::ios::app);
-  file << (old.empty() || old.ends_with('\n') ? "" : "\n") << added;
+  for (const ByteView line : present) {
+    merged.append(line).append("\n");
+  }
+  if (old.empty()) {
+    merged = list;  // a first list keeps its bytes
+  }
+  if (merged.size() > fs::kMaxIgnoreFileBytes) {
+    return Status::InvalidArgument(
+        "this folder's .kvfsignore and the shared one are together larger than 64 KiB; shorten "
+        "one");
+  }
+  // Truncating would leave the other machines without a list for a moment.
+  merged.resize(std::max(merged.size(), old.size()), '\n');
+  std::ofstream file(path, old.empty() ? std::ios::out : std::ios::in | std::ios::out);
+  file << merged;
   file.close();
-  return file.fail() ? ErrnoStatus("cannot write " + path, errno) : Status::Ok();
+  if (file.fail()) {
+    return ErrnoStatus("cannot write " + path, errno);
+  }
+  return added;
 }
 
 Result<KeptBack> KeepAtHome(const HomeSurvey& survey, ImportJob* job) {

@@ -9,8 +9,9 @@
 
 namespace kvfs::tools {
 
-// Appends to the mount's .kvfsignore the lines of `list` that it lacks.
-Status MergeSharedList(const std::string& list, const std::string& mountpoint);
+// Gives the mount's .kvfsignore the lines of `list` that it lacks, and returns their number. They
+// come first, where an exception among them cannot share what the other lines keep at home.
+Result<size_t> MergeSharedList(const std::string& list, const std::string& mountpoint);
 
 struct KeptBack {
   std::vector<std::string> groups;    // sentences on those that stay at home as a whole

@@ -65,7 +65,7 @@ Result<Bytes> DigestOfEntry(const std::string& path, const struct stat& attr) {
   return fs::ContentDigest(record, target);
 }
 
-// Returns why the entry would be left out, or "".
+// Returns why the entry cannot be copied, or "".
 std::string ObstacleOf(const std::string& path, const struct stat& attr) {
   const int needed = S_ISDIR(attr.st_mode) ? R_OK | X_OK : R_OK;
   if ((S_ISDIR(attr.st_mode) || S_ISREG(attr.st_mode)) && access(path.c_str(), needed) != 0) {
@@ -149,7 +149,7 @@ class FolderWalk {
       return ErrnoStatus("cannot read " + folder_ + path, errno);
     }
     if (const std::string obstacle = ObstacleOf(folder_ + path, attr); !obstacle.empty()) {
-      LeaveOut(path, obstacle);
+      preview_.obstacles.push_back(path.substr(1) + ": " + obstacle);
       return Status::Ok();
     }
     if (geteuid() != 0 && attr.st_uid != geteuid()) {
@@ -182,8 +182,11 @@ class FolderWalk {
         preview_.conflicts.push_back(path.substr(1));
       }
     }
+    preview_.adds_to_list = preview_.adds_to_list || is_list;
     ++preview_.new_files;
-    preview_.new_bytes += S_ISREG(attr.st_mode) ? attr.st_size : 0;
+    constexpr int64_t kBlockBytes = 512;  // holes are not sent
+    preview_.new_bytes +=
+        S_ISREG(attr.st_mode) ? std::min<int64_t>(attr.st_size, attr.st_blocks * kBlockBytes) : 0;
     return Status::Ok();
   }
 
@@ -216,6 +219,13 @@ Result<AdoptionPreview> PreviewAdoption(const std::string& folder, const FolderL
   return FolderWalk(folder, inviter, compares_content).Run(lists);
 }
 
+Status CheckIsReadable(const AdoptionPreview& preview) {
+  return preview.obstacles.empty()
+             ? Status::Ok()
+             : Status::InvalidArgument(Section("these cannot be copied", preview.obstacles) +
+                                       "move them out of the folder, or change their permissions");
+}
+
 std::string AdoptionPreviewText(const AdoptionPreview& preview, bool joins) {
   const std::string files =
       Plural(preview.new_files, "file") + " (" + FormatSize(preview.new_bytes) + ")";
@@ -225,6 +235,9 @@ std::string AdoptionPreviewText(const AdoptionPreview& preview, bool joins) {
          Section("would compare, and keep both versions if they differ", preview.undecided) +
          Section("would bring back " + DeletedFiles(preview), preview.brought_back) +
          Section("would not keep", preview.not_kept) +
+         (joins && preview.adds_to_list
+              ? "would add this folder's lines to the .kvfsignore that all machines obey\n"
+              : "") +
          (joins ? "would send " + files + "; " + std::to_string(preview.equal_files) +
                       " already there\nnothing was changed, and the token is still valid\n"
                 : "would import " + files + ", which invited machines get\nnothing was changed\n");

@@ -26,6 +26,8 @@ struct AdoptionPreview {
   std::vector<std::string> undecided;     // the inviting machine has no digest of its file
   std::vector<std::string> brought_back;  // it has deleted or moved them
   std::vector<std::string> not_kept;      // "PATH: REASON"
+  std::vector<std::string> obstacles;     // the same, for what would make the copy fail
+  bool adds_to_list = false;              // its .kvfsignore differs from the shared one
 };
 
 // Without `compares_content`, all files that both sides have are `undecided`.
@@ -33,6 +35,8 @@ Result<AdoptionPreview> PreviewAdoption(const std::string& folder, const FolderL
                                         const std::optional<InviterFiles>& inviter,
                                         bool compares_content);
 
+// Fails if there are obstacles.
+Status CheckIsReadable(const AdoptionPreview& preview);
 std::string AdoptionPreviewText(const AdoptionPreview& preview, bool joins);
 // Returns "" if there are none.
 std::string BroughtBackText(const AdoptionPreview& preview);
