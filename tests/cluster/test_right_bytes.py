@@ -47,6 +47,17 @@ class OnAMount:
             harness.wait_for("the daemon to end", lambda: harness.has_ended(daemon))
         eventually(lambda: self.assertEqual(self.on(1, "stat -f . > /dev/null; cat f"), "new\n"))
 
+    def test_rewind_of_the_root_follows_what_has_changed(self):
+        self.on(1, """
+            mkdir -p quiet/deep born moved/to linked/too mode/of; (cd quiet/deep; seq 200 | xargs touch)
+            echo 1 > born/f; mv born/f moved/to; echo 1 > h; ln h linked/too/h; sleep 2""")
+        before = harness.describe_tree(self.top, times=False)
+        then = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        self.on(1, "sleep 2; echo 2 > moved/to/f; echo 2 > h; chmod 700 mode/of")
+        counts = json.loads(self.on(1, f"kvfs rewind . --at {then} --json"))
+        self.assertEqual(harness.describe_tree(self.top, times=False), before)
+        self.assertLess(counts["unchanged"], 20)
+
     def test_status_names_a_damaged_table(self):
         self.on(1, "for i in $(seq 300); do head -c 3000 /dev/urandom > f$i; done")
         self.machines.remount(1)

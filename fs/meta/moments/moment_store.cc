@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "fs/meta/moments/changed_directories.h"
 #include "fs/meta/moments/purge_orders.h"
 #include "fs/meta/moments/schedule.h"
 #include "fs/meta/moments/versions.h"
@@ -125,6 +126,12 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joine
     const Versions versions(&rows_, &log_, collector_.sweep() + 1);
     KVFS_CO_RETURN_IF_ERROR(request->has_list() ? versions.List(request->list(), joined, reply)
                                                 : versions.Choose(request->choose(), reply));
+    if (request->choose().lists_changed()) {
+      KVFS_CO_ASSIGN_OR_RETURN(const auto changed, ChangedDirectories(rows_, reply->view().tag()));
+      if (changed.has_value()) {
+        reply->mutable_changed()->mutable_inodes()->Assign(changed->begin(), changed->end());
+      }
+    }
   }
   co_return Describe(joined, reply);
 }

@@ -279,6 +279,9 @@ Task<FsResult<History::OpenPast>> History::Open(const RewindRequest* request, bo
   choose->set_wall_at(request->at);
   choose->set_before_merge(request->before_merge);
   choose->set_protects(protects);
+  // That reads all of history, which pays only against a walk of the whole tree.
+  choose->set_lists_changed(request->node == 0 && !request->to.has_value() &&
+                            SplitPath(request->path).empty());
   KVFS_CO_ASSIGN_OR_RETURN(open.chosen,
                            co_await AskMoments(parts_.client, request->node, &question));
   const pb::MomentReply& chosen = open.chosen;
@@ -295,6 +298,9 @@ Task<FsResult<History::OpenPast>> History::Open(const RewindRequest* request, bo
   open.past.at.reset();
   open.past.was_removed = chosen.is_marked() || chosen.was_removed();
   open.past.present = chosen.is_marked() ? nullptr : parts_.names;  // an undo guesses nothing
+  if (chosen.has_changed()) {
+    open.past.changed.emplace(chosen.changed().inodes().begin(), chosen.changed().inodes().end());
+  }
   if (chosen.ino() != 0) {
     open.past.version = InodeRef{.ino = chosen.ino(), .home = chosen.home()};
     open.past.is_whole = chosen.view().sweep() == 0;

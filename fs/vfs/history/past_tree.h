@@ -40,6 +40,8 @@ struct Past {
   std::optional<bool> was_removed{};
   // If not null, a name that did not exist stands for the file that has it here.
   Namespace* present = nullptr;
+  // If it is known: the only directories in or below which the present differs.
+  std::optional<std::set<Ino>> changed{};
 };
 
 class PastTree {

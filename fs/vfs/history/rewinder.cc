@@ -185,7 +185,7 @@ Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
         Report(Kind::kRestored, target->path + "/" + name, &*slot->past);
       }
     }
-    if (IsDirectory(slot->present)) {
+    if (IsDirectory(slot->present) && !IsUntouched(*slot)) {
       const Target below{slot->present, target->path + "/" + name};
       const Errno done = co_await MoveBack(&*slot->past, &below);
       KVFS_CO_RETURN_IF_ERROR(done);
@@ -342,6 +342,12 @@ Task<Errno> Rewinder::RewindFamily(const PastFile* past, const Target* target, S
   co_return Errno();
 }
 
+bool Rewinder::IsUntouched(const Slot& slot) const {
+  return source_.changed.has_value() && IsDirectory(slot.present) &&
+         slot.past->origin == slot.present->ref &&
+         !source_.changed->contains(slot.present->ref.ino);
+}
+
 Task<FsResult<bool>> Rewinder::IsUnchanged(const Slot* slot) {
   if (!slot->past.has_value() || !slot->present.has_value()) {
     co_return slot->past.has_value() == slot->present.has_value();
@@ -364,6 +370,10 @@ Task<Errno> Rewinder::RewindSlot(const Target* target, Slot slot, bool is_forced
     co_return Errno();
   }
   const PastFile* const past = &*slot.past;
+  if (IsUntouched(slot)) {
+    Report(Kind::kUnchanged, target->path + "/" + slot.name);
+    co_return Errno();
+  }
   if (past->is_directory()) {
     KVFS_CO_ASSIGN_OR_RETURN(const Target below, co_await Enter(target, &slot));
     co_return co_await RewindDirectory(past, &below);

@@ -82,6 +82,8 @@ class Rewinder {
                            std::set<Bytes>* names);
   Task<Errno> RewindSlot(const Target* target, Slot slot, bool is_forced);
   Task<Errno> RewindAttributes(const PastFile* past, const Target* target);
+  // Whether it is a directory in which nothing has changed since. REQUIRES: it has a past.
+  bool IsUntouched(const Slot& slot) const;
   Task<FsResult<bool>> IsUnchanged(const Slot* slot);
   Task<Errno> Remove(const Target* target, const Slot* slot);
   void Report(RewindStep::Kind kind, const Bytes& path, const PastFile* version = nullptr);
