@@ -56,6 +56,12 @@ std::vector<admin::NodeStatus> DescribeNamedNodes(node::ClusterNode* node,
   return lines;
 }
 
+// With a journal, the reports of its members say what they lack.
+bool MayLackChunks(node::ClusterNode* node) {
+  const Result<bool> is_noted = node->store()->Contains(antientropy::MayLackChunksKey());
+  return !node->journal()->is_enabled() && (!is_noted.ok() || *is_noted);
+}
+
 }  // namespace
 
 ClusterAdmin::ClusterAdmin(node::ClusterNode* node)
@@ -122,6 +128,7 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
       if (!hints.ok()) {
         co_return ErrorResponse(hints.status());
       }
+      hints->set_may_lack_chunks(MayLackChunks(node_));
       *response.mutable_hints() = std::move(*hints);
       break;
     }
@@ -217,6 +224,7 @@ Result<admin::NodeStatus> ClusterAdmin::Report() {
     report.set_compared_millis_ago(static_cast<uint64_t>(
         (node_->env().clock->MonotonicMicros() - counts.last_calm_micros) / 1000));
   }
+  report.set_may_lack_chunks(MayLackChunks(node_));
   report.set_suspect_partitions(static_cast<uint32_t>(suspects.size()));
   report.set_layout_number(node_->layouts()->newest().id().number);
   report.set_layout_hash(node_->layouts()->newest().id().hash);
@@ -262,6 +270,12 @@ Task<void> ClusterAdmin::AddReports(std::vector<admin::NodeStatus>* lines) {
 Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *node_->view());
   co_await AddReports(&lines);
+  if (std::ranges::any_of(lines, &admin::NodeStatus::may_lack_chunks)) {
+    const admin::CompareHomesResponse comparison = co_await CompareHomes(
+        node_->placement(), node_->peers(), node_->layouts()->newest().spec().partition_bits,
+        node_->view(), kReportMicros);
+    CountIncomplete(comparison, &lines);
+  }
   *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
   status->mutable_cluster()->set_node_id(node_->self());
   AddRemovalNotes(node_, status->mutable_cluster());

@@ -116,6 +116,13 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
             " because it is new or has lost its power or its disk.",
         "Keep the other replicas up, and wait. If one is lost for good, run `kvfs-admin recover`.");
   }
+  if (line.incomplete_partitions() > 0) {
+    warnings->Add("missing-copies",
+                  Name(line) + " is fetching its copies of the content, and lacks some in " +
+                      std::to_string(line.incomplete_partitions()) + " of " +
+                      Plural(line.partitions(), "partition") + ".",
+                  "Keep the other replicas up, and replace no other disk until this is over.");
+  }
   if (line.unmerged_keys() > 0) {
     warnings->Add(
         "unmerged",
@@ -226,8 +233,21 @@ void AddReport(const NodeStatus& report, NodeStatus* line) {
   line->set_layout_number(report.layout_number());
   line->set_layout_hash(report.layout_hash());
   *line->mutable_stuck_jobs() = report.stuck_jobs();
+  line->set_may_lack_chunks(report.may_lack_chunks());
   if (report.has_compared_millis_ago()) {
     line->set_compared_millis_ago(report.compared_millis_ago());
+  }
+}
+
+void CountIncomplete(const admin::CompareHomesResponse& comparison, std::vector<NodeStatus>* lines) {
+  for (const admin::PartitionOfHomes& partition : comparison.partitions()) {
+    for (const admin::HomeSums& home : partition.homes()) {
+      const auto line = std::ranges::find(*lines, home.node_id(), &NodeStatus::node_id);
+      if (partition.differs_in_chunks() && !home.chunks().empty() && line != lines->end() &&
+          line->may_lack_chunks()) {
+        line->set_incomplete_partitions(line->incomplete_partitions() + 1);
+      }
+    }
   }
 }
 

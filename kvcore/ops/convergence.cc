@@ -25,6 +25,7 @@ Convergence AssessConvergence(admin::CompareHomesResponse comparison,
   for (const admin::HintsResponse& of_node : hints) {
     result.pending_handoffs +=
         of_node.chunks() + of_node.unmerged_keys() + of_node.unmerged_changes();
+    result.is_refilling |= of_node.may_lack_chunks() && result.differ_in_chunks > 0;
     result.recovering += of_node.recovering_partitions();
   }
   return result;

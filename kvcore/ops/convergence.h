@@ -17,6 +17,7 @@ struct Convergence {
   uint64_t differ_in_chunks = 0;  // partitions whose replicas hold different chunk references
   uint64_t pending_handoffs = 0;  // chunks and partition keys that were accepted without a quorum
   uint64_t recovering = 0;        // replicas of partitions that do not vote yet
+  bool is_refilling = false;      // a new store still differs in its chunks
 
   // All replicas replied and hold the same keys.
   bool KeysMatch() const;

@@ -92,6 +92,7 @@ Task<void> Mover::Look(std::shared_ptr<const ring::RingView> view) {
     std::lock_guard lock(mutex_);
     if (version_ != view->stage().version()) {
       version_ = view->stage().version();
+      began_micros_ = parts_.clock->MonotonicMicros();
       wanted_.clear();
       moved_.clear();
       first_listed_micros_.clear();
@@ -176,7 +177,14 @@ Task<Status> Mover::AskOthers(std::shared_ptr<const ring::RingView> view) {
     moved[options_.self] = moved_;
   }
   // Who is believed to be there and does not answer is waited for.
-  const auto still = ring::StillMoving(*view, moved, parts_.is_alive, parts_.roster().listed.empty());
+  const bool has_roster = !parts_.roster().listed.empty();
+  // Gossip may bring the news of a joining node later than the layout does.
+  const bool awaits_newcomers =
+      !has_roster && parts_.clock->MonotonicMicros() - began_micros_ < options_.patience_micros;
+  const auto is_awaited = [&](env::NodeId node) {
+    return parts_.is_alive(node) || (awaits_newcomers && view->current().FindMember(node) == nullptr);
+  };
+  const auto still = ring::StillMoving(*view, moved, is_awaited, !has_roster);
   if (still.empty() && !job_.is_stopping()) {
     co_return co_await parts_.complete(view->stage().id);
   }

@@ -110,6 +110,7 @@ class Mover {
   uint64_t bytes_ = 0;
   std::string trouble_;
   int64_t free_at_micros_ = 0;  // when what was fetched so far is paid for
+  int64_t began_micros_ = 0;    // of the transition; only the job uses it
   size_t looks_ = 0;            // only the job uses it
   env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };

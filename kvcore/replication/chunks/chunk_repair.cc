@@ -241,7 +241,8 @@ Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
 Task<Status> ChunkRepair::HandOver(ChunkId id) {
   const auto homes =
       placement_->ChunkElectorateOf(PartitionOf(PlaceOf(id), options_.partition_bits)).homes;
-  const size_t majority = homes.size() / 2 + 1;
+  // Where the tree is derived, the journal brings the chunk to the machines that are off.
+  const size_t needed = peers_->derives_tree() ? homes.size() / 2 + 1 : homes.size();
   std::vector<pb::ListChunksReply> own(1);
   KVFS_CO_ASSIGN_OR_RETURN(own[0], co_await ListAt(options_.self, id));
   size_t holders = 0;
@@ -251,7 +252,7 @@ Task<Status> ChunkRepair::HandOver(ChunkId id) {
     const auto theirs = co_await ListAt(home, id);
     if (theirs.ok() && FindMissed(own, *theirs, 1, id).contains(id)) {
       lacking.push_back(home);
-    } else if (theirs.ok() && ++holders == majority) {
+    } else if (theirs.ok() && ++holders == needed) {
       co_return Status::Ok();
     }
   }
@@ -266,7 +267,7 @@ Task<Status> ChunkRepair::HandOver(ChunkId id) {
         co_await GiveChunk(peers_, home, *puts, /*sync=*/true, options_.call_micros);
     holders += given.ok() ? 1 : 0;
   }
-  co_return holders >= majority ? Status::Ok()
+  co_return holders >= needed ? Status::Ok()
                                 : Status::Unavailable("too few replicas of a chunk are reachable");
 }
 

@@ -70,7 +70,7 @@ class ChunkRepair {
   Task<Result<MissedPage>> Missed(uint32_t partition, std::optional<ChunkId> after, Hears hears);
   // Stores the bytes with these references. kInvalidArgument: they do not have the hash.
   Task<Status> Store(ChunkId id, Bytes bytes, const MissedChunks::mapped_type* refs);
-  // Of a node that is no home of the chunk any more: sees to it that a majority of the homes has
+  // Of a node that is no home of the chunk any more: sees to it that each of the homes has
   // all that is here of it. They may have changed while nobody else had it. kUnavailable.
   Task<Status> HandOver(ChunkId id);
 

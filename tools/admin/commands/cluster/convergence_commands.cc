@@ -142,6 +142,9 @@ std::string ConvergenceText(const Convergence& found) {
   for (const uint64_t node : found.comparison.silent()) {
     out += "node " + std::to_string(node) + " is unreachable, so its replicas were not compared\n";
   }
+  if (found.is_refilling) {
+    out += "a node that is new, or has lost its power or its disk, is still fetching content\n";
+  }
   if (found.KeysMatch()) {
     out += "all replicas of " + Plural(found.comparison.compared(), "partition") +
            " hold the same keys" + (found.differ_in_chunks == 0 ? " and chunks\n" : "\n");
@@ -202,14 +205,14 @@ Result<int> VerifyCommand(const AdminFlags& flags, bool strict) {
   KVFS_ASSIGN_OR_RETURN(const TreeComparison trees, CompareTrees(asker.get()));
   if (flags.json) {
     json result = ConvergenceJson(found);
-    result["converged"] = found.KeysMatch() && trees.is_sound();
+    result["converged"] = found.KeysMatch() && !found.is_refilling && trees.is_sound();
     result["trees"] = TreeComparisonJson(trees);
     PrintJson(result);
   } else {
     PrintText(ConvergenceText(found) + TreeComparisonText(trees));
   }
   const bool proved = strict ? found.KeysAndChunksMatch() : found.KeysMatch();
-  return proved && trees.is_sound() ? kExitOk : kExitProblems;
+  return proved && !found.is_refilling && trees.is_sound() ? kExitOk : kExitProblems;
 }
 
 Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& path,

@@ -54,7 +54,7 @@ std::string TreeComparisonText(const TreeComparison& trees) {
   if (!trees.different.empty()) {
     text += fmt::format(
         "nodes {} have the same changes, but show different files; compare their folders, and "
-        "replace the store that is wrong (doc/operations/recovery.md, \"Data is damaged\")\n",
+        "run `kvfs rebuild` on the machine that is wrong\n",
         fmt::join(trees.different, ", "));
   }
   if (!trees.equal.empty()) {
