@@ -33,6 +33,7 @@
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/tokens_command.h"
 #include "tools/mount/umount.h"
+#include "tools/mount/rebuild_command.h"
 
 namespace kvfs::tools {
 namespace {
@@ -129,6 +130,17 @@ folder is only read. After an interruption, run the command again.
 What a .stignore or .kvfsignore matches stays on this machine. Where systemd
 runs, the command also does what `kvfs enable` does. `kvfs leave` is the way
 back.
+
+Exit codes: 0 success, 1 failure.)";
+
+constexpr char kRebuildFooter[] = R"(Example:
+  kvfs rebuild ~/Documents
+
+Use it when `kvfs status` or `kvfs mount` reports a damaged store. Another
+machine must be on. The command copies the readable content and unsent changes
+into a new store, mounts that, and gets the rest from the other machines.
+Machine-local files stay; the history of shared files begins anew. The old
+store is kept in the subdirectory `damaged` of the data directory.
 
 Exit codes: 0 success, 1 failure.)";
 
@@ -439,6 +451,16 @@ CLI::App* AddLeaveCommand(CLI::App* app, LeaveFlags* flags) {
   return AddOnMountpoint(leave, kLeaveFooter, &flags->mountpoint);
 }
 
+CLI::App* AddRebuildCommand(CLI::App* app, RebuildFlags* flags) {
+  CLI::App* rebuild = app->add_subcommand("rebuild", "Replace a damaged store from another machine");
+  rebuild->add_option("--data", flags->data, "Data directory (default: the folder's own)")
+      ->type_name("DIR");
+  rebuild->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
+      ->allow_extra_args(false)
+      ->type_name("OPTION,...");
+  return AddOnMountpoint(rebuild, kRebuildFooter, &flags->mountpoint);
+}
+
 CLI::App* AddImportCommand(CLI::App* app, ImportFlags* flags) {
   CLI::App* command = app->add_subcommand("import", "Copy an existing directory into a mount");
   command->add_option("SOURCE", flags->source, "Directory to read")->required();
@@ -629,6 +651,8 @@ int Main(int argc, char** argv) {
   actions[AddAdoptCommand(&app, &join)] = [&] { return ExitCodeOf(Adopt(join)); };
   LeaveFlags leave;
   actions[AddLeaveCommand(&app, &leave)] = [&] { return ExitCodeOf(Leave(leave)); };
+  RebuildFlags rebuild;
+  actions[AddRebuildCommand(&app, &rebuild)] = [&] { return ExitCodeOf(Rebuild(rebuild)); };
   TokensFlags tokens;
   actions[AddTokensCommand(&app, &tokens)] = [&] { return ExitCodeOf(TokensCommand(tokens)); };
   MachineCommands machine_commands(&app);

@@ -113,6 +113,7 @@ Status Replicator::Open() {
   if (history_ != nullptr) {
     KVFS_RETURN_IF_ERROR(history_->Start());
   }
+  KVFS_RETURN_IF_ERROR(rescued_.Load());
   if (!is_enabled()) {
     return Status::Ok();
   }
@@ -214,7 +215,8 @@ Task<env::PassResult> Replicator::KeepConnected() {
 env::BackgroundJob::Spec Replicator::UpkeepSpec() {
   const auto patience = [this] {
     int64_t micros = CanCatchUp() ? env::BackOff(parts_.jobs) : env::kUntilWoken;
-    for (const env::JobKind& kind : {kUnstashJob, kSalvageJob, kFetchJob, kKeepJob, kDropJob}) {
+    for (const env::JobKind& kind :
+         {kUnstashJob, kRescueJob, kSalvageJob, kFetchJob, kKeepJob, kDropJob}) {
       micros = std::min(micros, env::Job(parts_.jobs, kind).Patience());
     }
     return micros;
@@ -242,6 +244,8 @@ Task<env::PassResult> Replicator::RunUpkeep() {
   const Mode before = mode();
   const Status updated = co_await UpdateCompleteness();
   ReportCatchUp(before, updated);
+  const Result<bool> rescued = co_await rescued_.Apply();
+  env::Job(parts_.jobs, kRescueJob).ReportPass(rescued, kMaintainMicros);
   const Result<bool> restated = co_await RestateSalvage();
   env::Job(parts_.jobs, kSalvageJob).ReportPass(restated, kMaintainMicros);
   const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
@@ -530,7 +534,7 @@ void Replicator::SetRoster(Roster roster) {
 
 Fill Replicator::fill() const {
   return mode() != Mode::kLocal || cache_.has_index() || !chunk_fetcher_.is_complete() ||
-                 journal_.has_salvage()
+                 journal_.has_salvage() || rescued_.is_pending()
              ? Fill::kFetching
              : keeper_.fill();
 }

@@ -21,6 +21,7 @@
 #include "kvcore/journal/sync/journal_stream.h"
 #include "kvcore/journal/sync/pruner.h"
 #include "kvcore/journal/sync/record_server.h"
+#include "kvcore/journal/sync/rescued_records.h"
 #include "kvcore/journal/sync/trunk.h"
 
 namespace kvfs::journal {
@@ -192,6 +193,7 @@ class Replicator {
   ThinCache cache_{shared_, options_.cache_bytes, [this] { return keeper_.AddJobsForAllFiles(); }};
   ChunkFetcher chunk_fetcher_;
   RecordStash stash_{shared_, &syncer_};
+  RescuedRecords rescued_{shared_, &syncer_};
   RecordServer server_{shared_, &stash_};
   TreeCopier copier_{shared_, &syncer_, &stash_};
   BaseJoiner joiner_{shared_, &syncer_, &copier_};

@@ -1,4 +1,5 @@
 #include "kvcore/ops/job_status.h"
+#include "kvcore/journal/state/jobs.h"
 #include "kvcore/node/store/engine_local_store.h"
 
 namespace kvfs::ops {
@@ -50,9 +51,12 @@ const char* AdviceFor(const env::JobState& job) {
     return "Start a machine that has them, restore them from a backup, or delete them; see "
            "doc/guides/lost-machines.md.";
   }
-  if (job.name == node::kStoreDamageJob.name) {
-    return "Check the disk, and replace that store; see doc/operations/recovery.md, \"Data is "
-           "damaged\".";
+  if (job.name == node::kStoreDamageJob.name || job.name == journal::kSendJob.name) {
+    return "Check that machine's disk. If the folder syncs with others, run `kvfs rebuild FOLDER` "
+           "there; otherwise see doc/operations/recovery.md, \"Data is damaged\".";
+  }
+  if (job.name == journal::kReceiveJob.name && job.last_error.code() == Code::kCorruption) {
+    return "Run `kvfs status` on both machines; it names the one whose store is damaged.";
   }
   switch (job.last_error.code()) {
     case Code::kNoSpace:

@@ -23,28 +23,13 @@ using env::posix::BlockingWait;
 
 constexpr char kPeersName[] = "kvfs.peers";
 constexpr char kRebuildName[] = "kvfs.rebuild";  // exists from BeginRebuild to FinishRebuild
-constexpr char kDamagedName[] = "damaged";
 constexpr int64_t kLookMicros = 2'000'000;
 constexpr int64_t kAnswerMillis = 3'000;
-
-struct SavedPeers {
-  env::NodeId self = 0;
-  client::ClusterUid uid = client::kUnknownCluster;
-  std::vector<NodeAddress> others;
-};
 
 // Leaves out the nodes whose keys only the store knew.
 Result<SavedPeers> LoadPeers(const NodeServiceOptions& options, const Security& security,
                              env::FileSystem* files) {
-  const std::string path = options.data + "/" + kPeersName;
-  KVFS_ASSIGN_OR_RETURN(const Bytes text, files->ReadFile(path));
-  SavedPeers saved;
-  std::string list;
-  std::istringstream(text) >> saved.self >> saved.uid >> list;
-  if (list.empty()) {
-    return Status::InvalidArgument(path + " names no other node");
-  }
-  KVFS_ASSIGN_OR_RETURN(saved.others, ParsePeers(list));
+  KVFS_ASSIGN_OR_RETURN(SavedPeers saved, ReadSavedPeers(options.data, files));
   std::erase_if(saved.others, [&](const NodeAddress& other) {
     return security.keys != nullptr && !security.nodes.contains(other.node);
   });
@@ -52,38 +37,6 @@ Result<SavedPeers> LoadPeers(const NodeServiceOptions& options, const Security& 
     return Status::InvalidArgument("the --allow file has the key of no other node");
   }
   return saved;
-}
-
-// Returns the names of the engine's files but the lock file, with FORMAT last.
-Result<std::vector<std::string>> StoreFiles(const std::string& data, env::FileSystem* files) {
-  KVFS_ASSIGN_OR_RETURN(std::vector<std::string> names, files->List(data));
-  std::erase_if(names, [](const std::string& name) {
-    const auto parsed = engine::ParseFileName(name);
-    return !parsed.has_value() || parsed->kind == FileKind::kLock;
-  });
-  std::ranges::sort(
-      names, {}, [](const std::string& name) { return name == MakeFileName(FileKind::kFormat); });
-  return names;
-}
-
-Status CheckRoom(const std::string& data, env::FileSystem* files) {
-  const std::string damaged = data + "/" + kDamagedName;
-  KVFS_ASSIGN_OR_RETURN(const bool was_rebuilt, files->Exists(damaged));
-  if (was_rebuilt) {
-    return Status::InvalidArgument("it was rebuilt before; check the disk, and delete " + damaged);
-  }
-  KVFS_ASSIGN_OR_RETURN(const auto names, StoreFiles(data, files));
-  uint64_t bytes = 0;
-  for (const std::string& name : names) {
-    const Result<uint64_t> size = files->FileSize(fmt::format("{}/{}", data, name));
-    bytes += size.ok() ? *size : 0;  // a running engine deletes files
-  }
-  KVFS_ASSIGN_OR_RETURN(const env::SpaceInfo space, files->Space(data));
-  return space.available_bytes > bytes
-             ? Status::Ok()
-             : Status::NoSpace(
-                   "the disk has no room for a second store; make room, or start the "
-                   "node on an empty data directory");
 }
 
 // Two nodes that rebuilt at once could both forget a write that only they hold.
@@ -116,6 +69,55 @@ Status CheckOthersAreIntact(const ring::RingView& layouts, env::NodeId self,
   return Status::Ok();
 }
 
+}  // namespace
+
+Result<SavedPeers> ReadSavedPeers(const std::string& data, env::FileSystem* files) {
+  const std::string path = data + "/" + kPeersName;
+  KVFS_ASSIGN_OR_RETURN(const Bytes text, files->ReadFile(path));
+  SavedPeers saved;
+  std::string list;
+  std::istringstream lines(text);
+  lines >> saved.self >> saved.uid;
+  std::getline(lines.ignore(), list);
+  if (list.empty()) {
+    return Status::InvalidArgument(path + " names no other node");
+  }
+  KVFS_ASSIGN_OR_RETURN(saved.others, ParsePeers(list));
+  std::getline(lines, saved.allow_list, '\0');
+  return saved;
+}
+
+Result<std::vector<std::string>> StoreFiles(const std::string& data, env::FileSystem* files) {
+  KVFS_ASSIGN_OR_RETURN(std::vector<std::string> names, files->List(data));
+  std::erase_if(names, [](const std::string& name) {
+    const auto parsed = engine::ParseFileName(name);
+    return !parsed.has_value() || parsed->kind == FileKind::kLock;
+  });
+  std::ranges::sort(
+      names, {}, [](const std::string& name) { return name == MakeFileName(FileKind::kFormat); });
+  return names;
+}
+
+Status CheckRoomForRebuild(const std::string& data, env::FileSystem* files) {
+  const std::string damaged = data + "/" + kDamagedName;
+  KVFS_ASSIGN_OR_RETURN(const bool was_rebuilt, files->Exists(damaged));
+  if (was_rebuilt) {
+    return Status::InvalidArgument("it was rebuilt before; check the disk, and delete " + damaged);
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto names, StoreFiles(data, files));
+  uint64_t bytes = 0;
+  for (const std::string& name : names) {
+    const Result<uint64_t> size = files->FileSize(fmt::format("{}/{}", data, name));
+    bytes += size.ok() ? *size : 0;  // a running engine deletes files
+  }
+  KVFS_ASSIGN_OR_RETURN(const env::SpaceInfo space, files->Space(data));
+  return space.available_bytes > bytes
+             ? Status::Ok()
+             : Status::NoSpace(
+                   "the disk has no room for a second store; make room, or join with an empty data "
+                   "directory");
+}
+
 Status MoveStoreAside(const std::string& data, env::FileSystem* files) {
   const std::string damaged = data + "/" + kDamagedName;
   KVFS_ASSIGN_OR_RETURN(const bool is_moved, files->Exists(FilePath(damaged, FileKind::kFormat)));
@@ -134,15 +136,12 @@ Status MoveStoreAside(const std::string& data, env::FileSystem* files) {
   return files->SyncDirectory(data);
 }
 
-}  // namespace
-
 Status DamageWatch::Look() {
   const int64_t now = node_->env().clock->MonotonicMicros();
   if (now < next_look_micros_) {
     return Status::Ok();
   }
   next_look_micros_ = now + kLookMicros;
-  SavePeers();
   Status damage = node_->KeyDamage();
   if (damage.ok() || !may_rebuild_) {
     return Status::Ok();
@@ -158,12 +157,18 @@ Status DamageWatch::Look() {
   return Status::Ok();
 }
 
-void DamageWatch::SavePeers() {
+void PeerSaver::Look() {
+  const int64_t now = node_->env().clock->MonotonicMicros();
+  if (now < next_look_micros_) {
+    return;
+  }
+  next_look_micros_ = now + kLookMicros;
   const auto view = node_->view();
   const auto layouts = node_->layouts();
   std::string list;
   for (const auto& [node, status] : view->peers()) {
-    if (node != node_->self() && layouts->newest().FindMember(node) != nullptr) {
+    if (node != node_->self() &&
+        (layouts->newest().FindMember(node) != nullptr || node_->members()->Includes(node))) {
       list += fmt::format("{}{}={}", list.empty() ? "" : ",", node, status.peer.address);
     }
   }
@@ -172,6 +177,11 @@ void DamageWatch::SavePeers() {
     return;
   }
   std::string text = fmt::format("{}\n{}\n{}\n", node_->self(), identity->cluster_uid, list);
+  if (node_->access() != nullptr) {
+    for (const node::Grant& grant : node_->access()->Allowed()) {
+      text += grant.node == 0 ? "" : fmt::format("{} {}\n", grant.node, KeyText(grant.key));
+    }
+  }
   if (text != saved_peers_ &&
       node_->env().files->WriteFileAtomically(data_, kPeersName, text).ok()) {
     saved_peers_ = std::move(text);
@@ -179,7 +189,7 @@ void DamageWatch::SavePeers() {
 }
 
 Status DamageWatch::CheckCanRebuild() {
-  KVFS_RETURN_IF_ERROR(CheckRoom(data_, node_->env().files));
+  KVFS_RETURN_IF_ERROR(CheckRoomForRebuild(data_, node_->env().files));
   KVFS_RETURN_IF_ERROR(CheckOthersAreIntact(*node_->layouts(), node_->self(), node_->peers()));
   // What cannot be read cannot be handed over either, so errors are no reason to wait.
   const auto branches = node_->replica()->branches.List({}, 1);
@@ -193,7 +203,7 @@ Status DamageWatch::CheckCanRebuild() {
 Status BeginRebuild(const NodeServiceOptions& options) {
   env::posix::PosixEnv posix(2);
   env::FileSystem* const files = posix.env().files;
-  KVFS_RETURN_IF_ERROR(CheckRoom(options.data, files));
+  KVFS_RETURN_IF_ERROR(CheckRoomForRebuild(options.data, files));
   ConnectionOptions seeds;
   KVFS_ASSIGN_OR_RETURN(seeds.security, LoadSecurity(options.key_file, options.allow_file));
   KVFS_ASSIGN_OR_RETURN(const SavedPeers saved, LoadPeers(options, seeds.security, files));

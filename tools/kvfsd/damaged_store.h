@@ -8,9 +8,41 @@
 #include <string>
 
 #include "kvcore/base/status.h"
+#include "kvcore/client/api/cluster_uid.h"
 #include "tools/kvfsd/node_service.h"
 
 namespace kvfs::tools {
+
+inline constexpr char kDamagedName[] = "damaged";
+
+struct SavedPeers {
+  env::NodeId self = 0;
+  client::ClusterUid uid = client::kUnknownCluster;
+  std::vector<NodeAddress> others;
+  std::string allow_list;  // the keys of the nodes, as for ParseAllowList()
+};
+// Fails if the node has never seen another.
+Result<SavedPeers> ReadSavedPeers(const std::string& data, env::FileSystem* files);
+// Returns the names of the engine's files but the lock file, with FORMAT last.
+Result<std::vector<std::string>> StoreFiles(const std::string& data, env::FileSystem* files);
+Status CheckRoomForRebuild(const std::string& data, env::FileSystem* files);
+// Does nothing once the store is in `damaged`.
+Status MoveStoreAside(const std::string& data, env::FileSystem* files);
+
+// Keeps the file of the peers up to date. Borrows the node; not thread-safe.
+class PeerSaver {
+ public:
+  PeerSaver(std::string data, node::ClusterNode* node) : data_(std::move(data)), node_(node) {}
+
+  // Call it often.
+  void Look();
+
+ private:
+  const std::string data_;
+  node::ClusterNode* const node_;
+  int64_t next_look_micros_ = 0;
+  std::string saved_peers_;
+};
 
 // Watches a running node. Borrows the node; not thread-safe.
 class DamageWatch {
@@ -23,14 +55,12 @@ class DamageWatch {
   Status Look();
 
  private:
-  void SavePeers();
   Status CheckCanRebuild();
 
   const std::string data_;
   const bool may_rebuild_;
   node::ClusterNode* const node_;
   int64_t next_look_micros_ = 0;
-  std::string saved_peers_;
   std::string logged_obstacle_;
 };
 

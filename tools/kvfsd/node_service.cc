@@ -487,6 +487,10 @@ class NodeServiceImpl final : public NodeService {
 
   Status Look() override {
     FollowOwnAddress();
+    if (!peer_saver_.has_value()) {
+      peer_saver_.emplace(options_.data, node_.get());
+    }
+    peer_saver_->Look();
     trouble_.Look(Health());
     if (node_->layout_keeper()->is_expelled()) {
       return Status::InvalidArgument(
@@ -659,6 +663,7 @@ class NodeServiceImpl final : public NodeService {
   bool stopped_ = false;
   MachineWatch machine_;
   TroubleLog trouble_;
+  std::optional<PeerSaver> peer_saver_;
   const ServiceNotifier notifier_ = ServiceNotifier::FromEnvironment();
   env::posix::PosixEnv env_;
   SlowLog own_slow_log_;

@@ -3,6 +3,7 @@
 #include <bit>
 #include <charconv>
 #include <set>
+#include <cassert>
 
 #include "kvcore/engine/db/db_impl.h"
 #include "kvcore/engine/db/store_key.h"
@@ -247,6 +248,11 @@ Status DbImpl::TakeUp() {
     } else if (file->kind == FileKind::kBlob) {
       blobs.insert(file->number);
     }
+  }
+  if (options_.skips_damage) {
+    assert(options_.read_only && "a compaction would make the loss final");
+    tables_.SkipDamage();
+    return Status::Ok();
   }
   const auto check_size = [this](FileKind kind, uint64_t number, uint64_t expected) -> Status {
     KVFS_ASSIGN_OR_RETURN(const uint64_t size, env_.files->FileSize(Path(kind, number)));

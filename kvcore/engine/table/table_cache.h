@@ -22,6 +22,9 @@ class TableCache {
   Result<std::shared_ptr<const Table>> Get(uint64_t file_number);
   // To be called when the file is deleted.
   void Evict(uint64_t file_number);
+  // See Options::skips_damage. Call it before the first read.
+  void SkipDamage() { skips_damage_ = true; }
+  bool skips_damage() const { return skips_damage_; }
 
  private:
   env::FileSystem* const files_;
@@ -29,6 +32,7 @@ class TableCache {
   BlockCache* const block_cache_;
   const std::shared_ptr<const Cipher> cipher_;
   ClockCache<Table> tables_;  // each charged 1
+  bool skips_damage_ = false;
 };
 
 }  // namespace kvfs::engine

@@ -153,8 +153,8 @@ Result<std::optional<FoundEntry>> Table::Get(ByteView user_key, uint64_t sequenc
 // or the iterator is not valid.
 class Table::Iter final : public InternalIterator {
  public:
-  Iter(std::shared_ptr<const Table> table, bool fill_cache)
-      : table_(std::move(table)), fill_cache_(fill_cache) {}
+  Iter(std::shared_ptr<const Table> table, bool fill_cache, bool skips_damage)
+      : table_(std::move(table)), fill_cache_(fill_cache), skips_damage_(skips_damage) {}
 
   void SeekToFirst() override {
     if (OpenIndex()) {
@@ -205,7 +205,7 @@ class Table::Iter final : public InternalIterator {
     data_.Prev();
     SkipBackward();
   }
-  Status status() const override { return status_; }
+  Status status() const override { return skips_damage_ ? Status() : status_; }
 
  private:
   // Walks that go on from block to block read so much at once, the longer the more.
@@ -225,8 +225,18 @@ class Table::Iter final : public InternalIterator {
     return index_.status().ok() || Fail(index_.status());
   }
 
-  // The data block that the index stands at, unless it is open already.
   bool OpenData() {
+    while (!OpenBlock()) {
+      if (!skips_damage_ || !index_.Valid()) {
+        return false;
+      }
+      index_.Next();
+    }
+    return true;
+  }
+
+  // The data block that the index stands at, unless it is open already.
+  bool OpenBlock() {
     if (!index_.Valid()) {
       data_.Clear();
       data_handle_ = {};
@@ -320,6 +330,7 @@ class Table::Iter final : public InternalIterator {
 
   const std::shared_ptr<const Table> table_;
   const bool fill_cache_;
+  const bool skips_damage_;
   BlockIterator index_;
   BlockIterator data_;
   BlockHandle data_handle_;
@@ -330,8 +341,8 @@ class Table::Iter final : public InternalIterator {
   Status status_;
 };
 
-std::unique_ptr<InternalIterator> Table::NewIterator(bool fill_cache) const {
-  return std::make_unique<Iter>(shared_from_this(), fill_cache);
+std::unique_ptr<InternalIterator> Table::NewIterator(bool fill_cache, bool skips_damage) const {
+  return std::make_unique<Iter>(shared_from_this(), fill_cache, skips_damage);
 }
 
 Status Table::Verify() const {

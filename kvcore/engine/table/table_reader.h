@@ -35,7 +35,8 @@ class Table : public std::enable_shared_from_this<Table> {
   Result<std::optional<FoundEntry>> Get(ByteView user_key, uint64_t sequence,
                                         bool fill_cache = true) const;
   // Holds the table alive.
-  std::unique_ptr<InternalIterator> NewIterator(bool fill_cache = true) const;
+  std::unique_ptr<InternalIterator> NewIterator(bool fill_cache = true,
+                                                bool skips_damage = false) const;
 
   const TableProperties& properties() const { return properties_; }
   uint64_t file_number() const { return file_number_; }

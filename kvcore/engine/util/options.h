@@ -59,6 +59,9 @@ struct Options {
   std::string holder = "kvfs";
   // Refuses every write, touches no file.
   bool read_only = false;
+  // For rescuing what is left, with `read_only`: forward iterators pass over missing and damaged
+  // tables and blocks. They may then show values that were replaced or deleted.
+  bool skips_damage = false;
   // Lets a new store be made in a directory that holds other files.
   bool allows_other_files = false;
   // Opens an encrypted store; a store that is made with one is encrypted. Null: not encrypted.

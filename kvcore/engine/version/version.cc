@@ -52,6 +52,16 @@ Result<std::optional<FoundEntry>> Version::Get(TableCache* tables, ByteView user
 
 void Version::AddIterators(TableCache* cache, bool fill_cache,
                            std::vector<std::unique_ptr<InternalIterator>>* out) const {
+  if (cache->skips_damage()) {
+    for (const TableList& level : levels) {
+      for (const auto& file : level) {
+        if (const auto table = cache->Get(file->meta.number); table.ok()) {
+          out->push_back((*table)->NewIterator(fill_cache, /*skips_damage=*/true));
+        }
+      }
+    }
+    return;
+  }
   for (const auto& file : levels[0]) {
     auto table = cache->Get(file->meta.number);
     out->push_back(table.ok() ? (*table)->NewIterator(fill_cache)

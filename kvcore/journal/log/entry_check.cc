@@ -57,6 +57,8 @@ Status CheckEntry(ByteView key, ByteView value) {
       return replication::DecodeCounts(value).status();
     case Table::kPending:
       return DecodePending(value).status();
+    case Table::kRescued:
+      return ParseRecord(value).status();
     case Table::kRecord: {
       KVFS_ASSIGN_OR_RETURN(const pb::Record record, ParseRecord(value));
       return key == RecordKey(DotOf(record))

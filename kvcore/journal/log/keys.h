@@ -29,6 +29,7 @@ enum class Table : char {
   kTreeRow = 'v',     // a key of client::TreeRules -> its value
   kTreeJob = 'w',     // due, kind, id, pk, length of pk -> versioned value
   kSalvage = 'x',     // inode -> its client::Salvage, until it has been stated again
+  kRescued = 'y',  // order, actor, counter -> pb::Record from a damaged store, until it is applied
 
   // From before the conversion, which reads and erases them.
   kReceipt = 'c',   // node -> which chunks it holds

@@ -15,6 +15,9 @@ inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received cha
 inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster's files"};
 inline constexpr env::JobKind kSalvageJob{"journal-salvage",
                                           "keep files that the other machines have forgotten"};
+inline constexpr env::JobKind kRescueJob{"journal-rescue",
+                                         "apply the unsent changes of its damaged store"};
+inline constexpr env::JobKind kSendJob{"journal-send", "read the changes that it is to send"};
 inline constexpr env::JobKind kFetchJob{"journal-fetch", "fetch missing content"};
 inline constexpr env::JobKind kKeepJob{"journal-keep", "fetch the content of merged files"};
 inline constexpr env::JobKind kConvertJob{"journal-convert",

@@ -159,7 +159,11 @@ Task<Result<pb::FetchReply>> RecordServer::Serve(env::NodeId from, pb::FetchRequ
     Wanted wanted = FindWanted(from, request);
     reply.set_forwarder(wanted.is_forwarded ? request.forwarder() : 0);
     if (!wanted.needed.empty()) {
-      KVFS_CO_ASSIGN_OR_RETURN(reply, co_await Build(from, &request, std::move(wanted)));
+      Result<pb::FetchReply> built = co_await Build(from, &request, std::move(wanted));
+      if (built.status().code() == Code::kCorruption) {  // else only the peer would report it
+        env::Job(shared_.jobs, kSendJob).Report(built.status(), 0);
+      }
+      KVFS_CO_ASSIGN_OR_RETURN(reply, std::move(built));
     }
   }
   *reply.mutable_progress() = shared_.progress->ReportFor(from);

@@ -808,7 +808,15 @@ Result<std::unique_ptr<MountService>> MountService::Start(const MountPlaces& pla
                                                           const MountOptions& options,
                                                           const Circumstances& circumstances) {
   auto service = std::make_unique<MountServiceImpl>(places, options, circumstances);
-  KVFS_RETURN_IF_ERROR(service->Start());
+  const Status started = service->Start();
+  if (started.code() == Code::kCorruption) {
+    const bool may_have_peers = UsesSavedKeys(places.data_directory, options);
+    return Status::Corruption(
+        started.message() + "; the store is damaged. Check the disk, and " +
+        (may_have_peers ? "run `kvfs rebuild " + ShellWord(places.mountpoint) + "`"
+                        : "see doc/operations/recovery.md, \"Data is damaged\""));
+  }
+  KVFS_RETURN_IF_ERROR(started);
   return std::unique_ptr<MountService>(std::move(service));
 }
 

@@ -33,6 +33,10 @@ Status TryListening(const std::string& address) {
   return transport::ZmqMessageBus::Open(std::move(trial), env.env()).status();
 }
 
+std::string WordOfSeed(const NodeAddress& seed) {
+  return "join=" + std::to_string(seed.node) + "=" + seed.address;
+}
+
 std::string OptionsText(const Settings& settings) {
   std::vector<std::string> words{"local_first", "cluster=" + settings.cluster,
                                  "listen=" + settings.listen};
@@ -40,7 +44,7 @@ std::string OptionsText(const Settings& settings) {
     words.push_back("advertise=" + settings.advertise);
   }
   for (const NodeAddress& seed : settings.join) {
-    words.push_back("join=" + std::to_string(seed.node) + "=" + seed.address);
+    words.push_back(WordOfSeed(seed));
   }
   words.insert(words.end(), settings.options.begin(), settings.options.end());
   return FormatRememberedOptions(words);
@@ -164,6 +168,17 @@ Status ChangeSetting(const std::string& data_directory, std::string_view name,
   KVFS_ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path));
   KVFS_ASSIGN_OR_RETURN(const std::string changed, WithOption(text, name, value));
   return ReplaceFile(path, changed, 0600);
+}
+
+Status AddSeeds(const std::string& data_directory, const std::vector<NodeAddress>& seeds) {
+  const std::string path = data_directory + kOptionsFile;
+  KVFS_ASSIGN_OR_RETURN(std::string text, ReadWholeFile(path));
+  text += text.ends_with('\n') ? "" : "\n";
+  for (const NodeAddress& seed : seeds) {
+    const std::string line = WordOfSeed(seed) + "\n";
+    text += text.find("\n" + line) == std::string::npos ? line : "";
+  }
+  return ReplaceFile(path, text, 0600);
 }
 
 Status ApplySettings(const std::string& data_directory, MountOptions* options) {

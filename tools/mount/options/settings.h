@@ -42,6 +42,8 @@ void RemoveSettings(const std::string& data_directory);
 // Replaces the option `name` in the settings, if the directory has any. An empty value removes it.
 Status ChangeSetting(const std::string& data_directory, std::string_view name,
                      std::string_view value);
+// Adds those of the seeds to the settings that they lack.
+Status AddSeeds(const std::string& data_directory, const std::vector<NodeAddress>& seeds);
 // Adds the directory's settings, if it has any, to the options that the user has not given.
 Status ApplySettings(const std::string& data_directory, MountOptions* options);
 

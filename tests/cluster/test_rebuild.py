@@ -1,0 +1,97 @@
+"""`kvfs rebuild` replaces a damaged store, and keeps the work that only this machine has."""
+
+import os
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from joined_machines import JoinedMachines, eventually
+
+SHARED = """
+echo .env > .kvfsignore; mkdir d; head -c 1M /dev/urandom > large
+for i in $(seq 300); do head -c 3000 /dev/urandom > d/$i; done
+"""
+UNSENT = """
+head -c 1M /dev/urandom > new; echo more >> large; mv d/1 moved; rm d/2; echo secret > d/.env
+"""
+
+
+class Rebuild(unittest.TestCase):
+    def start(self, damaged):
+        self.machines = JoinedMachines(2)
+        self.addCleanup(self.machines.close)
+        self.damaged = damaged
+        self.on(1, SHARED)
+        self.machines.converge()
+        self.data = self.machines.data(damaged)
+        peers = self.data / "kvfs.peers"
+        harness.wait_for("the list of peers", lambda: peers.exists() and "=" in peers.read_text())
+        self.machines.remount(damaged)  # so that the files so far have a table of their own
+
+    def on(self, machine, script):
+        return self.machines.shell(machine, "", script)
+
+    def kvfs(self, *words, code=0):
+        done = self.machines.run(self.damaged, "kvfs", *words, self.machines.path(self.damaged), code=code)
+        return done.stdout + done.stderr
+
+    def tree(self, machine):
+        return harness.describe_tree(self.machines.path(machine), times=False)
+
+    def tables(self):
+        return sorted(self.data.glob("*.sst"))
+
+    def work_apart(self):
+        self.machines.separate()
+        self.on(self.damaged, UNSENT)
+        expected = self.tree(self.damaged)
+        self.kvfs("umount")
+        return expected
+
+    def rebuild(self):
+        self.machines.network.heal()
+        self.assertIn("is mounted on a new store", self.kvfs("rebuild", "--data", self.data))
+        self.machines.converge()
+        eventually(lambda: self.assertIn("nodes 1, 2 show the same files",
+                                         self.on(1, "kvfs-admin verify --data ../data")))
+        self.kvfs("status")
+
+    def test_missing_table_on_the_first_machine(self):
+        self.start(1)
+        table = max(self.tables(), key=lambda path: path.stat().st_size)
+        expected = self.work_apart()
+        table.unlink()
+        self.assertIn("kvfs rebuild", self.kvfs("mount", "--data", self.data, code=1))
+        before = sorted(os.listdir(self.data))
+        self.assertIn("nothing was changed", self.kvfs("rebuild", "--data", self.data, code=1))
+        self.assertEqual(sorted(os.listdir(self.data)), before)
+        self.rebuild()
+        self.assertEqual(self.tree(1), expected)
+        self.assertEqual(self.on(2, "cat new large moved | cksum; ls -A d | wc -l"),
+                         self.on(1, "cat new large moved | cksum; echo 298"))
+
+    def test_unreadable_change_costs_only_itself(self):
+        self.start(2)
+        self.machines.separate()
+        self.on(2, "for i in $(seq 200); do head -c 3000 /dev/urandom > unsent$i; done")
+        marker = self.machines.path(2, "unsent100").read_bytes()[1000:1032]
+        self.machines.remount(2)
+        self.kvfs("umount")
+        for table in self.tables():
+            table.write_bytes(table.read_bytes().replace(marker, bytes(len(marker))))
+        self.rebuild()
+        kept = {path.name for path in self.machines.path(1).glob("unsent*") if path.stat().st_size == 3000}
+        self.assertNotIn("unsent100", kept)
+        self.assertLessEqual({f"unsent{i}" for i in (*range(1, 98), *range(103, 201))}, kept)
+        self.machines.check_one_tree()
+
+    def test_mounted_folder(self):
+        self.start(2)
+        expected = self.tree(2)
+        self.assertIn("is mounted on a new store", self.kvfs("rebuild"))
+        self.assertEqual(self.tree(2), expected)
+        self.assertIn("rebuilt before", self.kvfs("rebuild", code=1))
+
+
+if __name__ == "__main__":
+    harness.main()

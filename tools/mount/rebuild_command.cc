@@ -1,0 +1,182 @@
+#include "tools/mount/rebuild_command.h"
+
+#include "kvcore/env/posix/posix_env.h"
+#include "kvcore/node/node.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/cluster/told.h"
+#include "tools/common/cli/terminal.h"
+#include "tools/common/os/durable_files.h"
+#include "tools/common/os/paths.h"
+#include "tools/kvfsd/damaged_store.h"
+#include "tools/mount/folder/folder_swap.h"
+#include "tools/mount/folder/store_rescue.h"
+#include "tools/mount/former_store.h"
+#include "tools/mount/join_command.h"
+#include "tools/mount/options/option_words.h"
+#include "tools/mount/options/settings.h"
+#include "tools/mount/options/store_places.h"
+#include "tools/mount/umount.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr char kMachineKeyName[] = "machine.key";
+
+Result<std::string> StoreToRebuild(const RebuildFlags& flags, const std::string& folder) {
+  if (!flags.data.empty()) {
+    return ResolvedPath(flags.data);
+  }
+  if (IsMounted(folder)) {
+    return StoreOfFile(folder);
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto store, StoreOfFolder(folder));
+  if (!store.has_value()) {
+    return Status::NotFound(folder + " is no kvfs folder; pass its data directory with --data");
+  }
+  return *store;
+}
+
+class Rebuilding {
+ public:
+  Rebuilding(MountPlaces places, MountOptions options)
+      : places_(std::move(places)), options_(std::move(options)) {}
+
+  // Leaves the new store in place, and unmounted.
+  Status ReplaceStore() {
+    if (!PathExists(Complete())) {
+      KVFS_RETURN_IF_ERROR(Check());
+      if (IsMounted(places_.mountpoint)) {
+        KVFS_RETURN_IF_ERROR(Umount(places_.mountpoint, {.is_remount = true}));
+      }
+      KVFS_RETURN_IF_ERROR(BuildStore());
+    }
+    return MoveIntoPlace();
+  }
+
+ private:
+  const std::string& data() const { return places_.data_directory; }
+  std::string Partial() const { return data() + "/rebuilding"; }
+  std::string Complete() const { return data() + "/rebuilt"; }
+  env::FileSystem* files() { return env_.env().files; }
+
+  Status Check() {
+    KVFS_RETURN_IF_ERROR(ApplySettings(data(), &options_));
+    Result<SavedPeers> saved = ReadSavedPeers(data(), files());
+    if (!UsesSavedKeys(data(), options_) || !saved.ok()) {
+      return Status::InvalidArgument(
+          places_.mountpoint +
+          " does not sync with a machine that was added by `kvfs invite`, so there is none to "
+          "rebuild it from; see doc/operations/recovery.md, \"Data is damaged\"");
+    }
+    peers_ = std::move(*saved);
+    KVFS_RETURN_IF_ERROR(RemoveTree(Partial()));
+    KVFS_RETURN_IF_ERROR(CheckRoomForRebuild(data(), files()));
+    KVFS_ASSIGN_OR_RETURN(options_.encryption_key, LoadEncryptionKey(options_.encryption));
+    KVFS_ASSIGN_OR_RETURN(security_, LoadSecurity(options_.key_file, options_.allow_file,
+                                                  options_.encryption_key.get()));
+    KVFS_ASSIGN_OR_RETURN(known_, ParseAllowList(peers_.allow_list));
+    return CheckAnotherAnswers();
+  }
+
+  Status CheckAnotherAnswers() {
+    ConnectionOptions seeds;
+    seeds.security = security_;
+    seeds.security.nodes.insert(known_.nodes.begin(), known_.nodes.end());
+    std::erase_if(peers_.others, [&](const NodeAddress& other) {
+      return !seeds.security.nodes.contains(other.node);
+    });
+    seeds.peers = peers_.others;
+    seeds.cluster = options_.cluster;
+    seeds.cluster_uid = peers_.uid;
+    const auto connection = ClusterConnection::Connect(std::move(seeds), env_.env());
+    const Status told =
+        connection.ok() ? AskForCluster(connection->get()).status() : connection.status();
+    return told.Annotate("nothing was changed; switch another machine on, and try again");
+  }
+
+  // Only the damaged store knew the machines that have joined after this one.
+  Status RememberPeers() const {
+    KVFS_ASSIGN_OR_RETURN(std::string allowed, ReadWholeFile(options_.allow_file));
+    for (const auto& [node, key] : known_.nodes) {
+      if (!security_.nodes.contains(node)) {
+        allowed += std::to_string(node) + " " + KeyText(key) + "\n";
+      }
+    }
+    KVFS_RETURN_IF_ERROR(ReplaceFile(options_.allow_file, allowed, 0600));
+    return AddSeeds(data(), peers_.others);
+  }
+
+  Status BuildStore() {
+    node::NodeOptions store;
+    store.holder = "kvfs rebuild";
+    store.encryption_key = options_.encryption_key;
+    KVFS_ASSIGN_OR_RETURN(const std::string obstacle,
+                          RescueStore(node::EngineOptions(store), env_.env(), data(), Partial()));
+    if (!obstacle.empty()) {
+      PrintError("kvfs rebuild", "unsent changes cannot be read from the old store: " + obstacle);
+    }
+    // A sealed key opens only beside the store that it was sealed with.
+    const std::string key_file = Partial() + "/" + kMachineKeyName;
+    KVFS_RETURN_IF_ERROR(WriteKeyFile(key_file, *security_.keys));
+    if (options_.encryption_key != nullptr) {
+      KVFS_RETURN_IF_ERROR(SealKeyFile(key_file, *options_.encryption_key));
+    }
+    KVFS_RETURN_IF_ERROR(RememberPeers());
+    KVFS_RETURN_IF_ERROR(files()->Rename(Partial(), Complete()));
+    return files()->SyncDirectory(data());
+  }
+
+  Status MoveIntoPlace() {
+    KVFS_RETURN_IF_ERROR(MoveStoreAside(data(), files()));
+    KVFS_ASSIGN_OR_RETURN(std::vector<std::string> names, StoreFiles(Complete(), files()));
+    if (PathExists(Complete() + "/" + kMachineKeyName)) {
+      names.insert(names.begin(), kMachineKeyName);
+    }
+    const std::string from = Complete() + "/";
+    const std::string to = data() + "/";
+    for (const std::string& name : names) {
+      KVFS_RETURN_IF_ERROR(files()->SyncDirectory(data()));  // so that FORMAT also arrives last
+      KVFS_RETURN_IF_ERROR(files()->Rename(from + name, to + name));
+    }
+    KVFS_RETURN_IF_ERROR(files()->SyncDirectory(data()));
+    return RemoveTree(Complete());
+  }
+
+  const MountPlaces places_;
+  MountOptions options_;
+  env::posix::PosixEnv env_{2};
+  SavedPeers peers_;
+  Security security_;  // of the settings
+  Security known_;     // the nodes that the store has listed last
+};
+
+}  // namespace
+
+Status Rebuild(const RebuildFlags& flags) {
+  MountPlaces places;
+  KVFS_ASSIGN_OR_RETURN(places.mountpoint, ResolvedPath(flags.mountpoint));
+  KVFS_ASSIGN_OR_RETURN(places.data_directory, StoreToRebuild(flags, places.mountpoint));
+  MountOptions options;
+  for (const std::string& list : flags.option_lists) {
+    KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options));
+  }
+  KVFS_RETURN_IF_ERROR(AnchorPaths(&options.words));
+  KVFS_RETURN_IF_ERROR(Rebuilding(places, options).ReplaceStore());
+  if (const Status mounted = RunMountCommand(places, options.words); !mounted.ok()) {
+    return Status::IoError(mounted.message() + "\nThe new store is in place. Fix the cause, then " +
+                           "run `kvfs mount " + places.mountpoint + "`.");
+  }
+  ops::AdminRequest request;
+  request.mutable_report();
+  KVFS_ASSIGN_OR_RETURN(const auto own, Ask(places.data_directory, request));
+  const bool is_copied = AwaitFirstCopy(places.data_directory, own.report().node().node_id());
+  PrintLine(places.mountpoint + " is mounted on a new store" +
+            (is_copied ? "" : "; the copying goes on in the background"));
+  PrintLine("it keeps the machine-local files, and the unsent changes that were readable");
+  PrintLine("when `kvfs sync` succeeds and your latest work is there, delete " +
+            places.data_directory + "/" + kDamagedName);
+  return Status::Ok();
+}
+
+}  // namespace kvfs::tools

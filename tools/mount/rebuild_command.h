@@ -1,0 +1,21 @@
+// `kvfs rebuild`: replaces the damaged store of a synced folder by one that is filled from another
+// machine (doc/design/repair.md).
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "kvcore/base/status.h"
+
+namespace kvfs::tools {
+
+struct RebuildFlags {
+  std::string mountpoint;
+  std::string data;                       // may be empty
+  std::vector<std::string> option_lists;  // as for `kvfs mount -o`
+};
+
+// Changes nothing unless another machine answers. After a kill, the same command goes on.
+Status Rebuild(const RebuildFlags& flags);
+
+}  // namespace kvfs::tools
