@@ -468,6 +468,9 @@ class Image:
         # The loop device of an image inside this one lets go of its file a moment after its unmount.
         wait_for(f"{self.path} to be unmounted",
                  lambda: run(["umount", self.path], check=False).returncode == 0)
+        # This also detaches the copies of the mount in other namespaces, which hold the image.
+        os.rmdir(self.path)
+        os.mkdir(self.path)
 
 
 # ---- files held open ---------------------------------------------------------
