@@ -336,7 +336,7 @@ int64_t AccessKeeper::JoinedAt(env::NodeId node) const {
   const std::lock_guard lock(mutex_);
   for (const Grant& grant : list_.Allowed()) {
     if (grant.role == Role::kNode && grant.node == node) {
-      return static_cast<int64_t>(grant.stamp);
+      return static_cast<int64_t>(grant.first_stamp);
     }
   }
   return 0;

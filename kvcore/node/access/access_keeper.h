@@ -94,8 +94,8 @@ class AccessKeeper final : public Rpc::Inspector {
   // Whether `from` may have this carried out, and what it may be about. kInvalidArgument;
   // kReadOnly: it may only read.
   Result<replication::Realm> Check(env::NodeId from, replication::Method method) const;
-  // Returns when a node got its key, in milliseconds since 1970. Returns 0 for a client, and for a
-  // key from a file.
+  // Returns when a node first got its key, in milliseconds since 1970. Returns 0 for a client, and
+  // for a key from a file or from before 0.6.
   int64_t JoinedAt(env::NodeId node) const;
 
  private:

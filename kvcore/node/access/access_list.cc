@@ -17,7 +17,8 @@ constexpr uint64_t kMaxStamp = uint64_t{1} << 62;
 bool IsLater(const Grant& a, const Grant& b) {
   const auto order = [](const Grant& grant) {
     return std::tie(grant.stamp, grant.is_removed, grant.is_read_only, grant.role, grant.node,
-                    grant.name, grant.realm.number, grant.realm.first_of_home, grant.is_leaving, grant.added_by, grant.trusted_until);
+                    grant.name, grant.realm.number, grant.realm.first_of_home, grant.is_leaving, grant.added_by, grant.trusted_until,
+                    grant.first_stamp);
   };
   return order(a) > order(b);
 }
@@ -135,12 +136,14 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
   KVFS_RETURN_IF_ERROR(CheckName(grant.name));
   grant.is_removed = grant.is_leaving = false;
   grant.stamp = NextStamp(now_millis);
+  grant.first_stamp = grant.role == Role::kNode ? grant.stamp : 0;
   grant.trusted_until = 0;
   if (const auto known = shared_.find(grant.key); known != shared_.end()) {
     // A machine that is let in again keeps its content. The key may also change its use.
     const bool is_same = known->second.node == grant.node;
     grant.storage = is_same ? known->second.storage : journal::Storage::kUnlisted;
     grant.storage_version = known->second.storage_version + (is_same ? 0 : 1);
+    grant.first_stamp = is_same ? known->second.first_stamp : grant.first_stamp;
     grant.machine = known->second.machine;
     grant.machine_version = known->second.machine_version;
   } else if (grant.storage != journal::Storage::kUnlisted) {
@@ -352,6 +355,7 @@ Bytes EncodeGrants(uint64_t digest, const std::vector<Grant>& grants) {
     out->set_stamp(grant.stamp);
     out->set_added_by(grant.added_by);
     out->set_trusted_until(grant.trusted_until);
+    out->set_first_stamp(grant.first_stamp);
     out->set_storage(static_cast<uint32_t>(grant.storage));
     out->set_storage_version(grant.storage_version);
     out->set_machine(grant.machine);
@@ -388,6 +392,7 @@ Result<ToldGrants> DecodeGrants(ByteView bytes) {
     grant.stamp = in.stamp();
     grant.added_by = in.added_by();
     grant.trusted_until = in.trusted_until();
+    grant.first_stamp = in.first_stamp();
     grant.storage = static_cast<journal::Storage>(in.storage());
     grant.storage_version = in.storage_version();
     grant.machine = in.machine();

@@ -55,6 +55,7 @@ struct Grant {
   // themselves. Only the node sets them, so they are its claim and give it no rights.
   uint64_t machine = 0;
   uint64_t machine_version = 0;
+  uint64_t first_stamp = 0;  // of the change that first let this node in; a removal keeps it
 
   bool operator==(const Grant&) const = default;
 };
