@@ -112,7 +112,7 @@ class Journal {
   bool is_tree_current() const { return is_tree_current_; }
   // These two require the write lock. The copy holds `records`; the journal skips those of `floor`,
   // and takes the others without applying them again.
-  Status DiscardTree(const Frontier& records);
+  Status DiscardTree();
   Status AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order);
   // Whether the tree may lack the content of a file that a record here has kept alive. No chunk
   // may be dropped meanwhile.
@@ -166,8 +166,8 @@ class Journal {
   const Frontier& StatedBy(uint64_t actor) const;
   void NoteDependencies(const pb::Record& record);
   Status LoadStrongKeys();
-  // Keeps the salvage for the applied records that `records` lacks.
-  Status KeepSalvage(const Frontier& records);
+  // Keeps the salvage for all stored records. A peer may have them, and yet lack their files.
+  Status KeepSalvage();
   // Handles the first salvage from `*key` on, and sets `*key` to its key. Clears has_salvage() if
   // there is none.
   Status RestateNext(Bytes* key);

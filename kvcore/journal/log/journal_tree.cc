@@ -33,9 +33,9 @@ void Journal::NotePlan(const TreePlan& plan) {
 
 // ---- Copies ----
 
-Status Journal::DiscardTree(const Frontier& records) {
+Status Journal::DiscardTree() {
   if (has_tree_) {
-    KVFS_RETURN_IF_ERROR(KeepSalvage(records));
+    KVFS_RETURN_IF_ERROR(KeepSalvage());
   }
   const std::unique_lock lock(tree_mutex_);
   Writes writes{replication::WriteOf(TablePrefix(Table::kTreeCopy), Bytes()),
@@ -73,8 +73,8 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
 
 // ---- Salvage ----
 
-Status Journal::KeepSalvage(const Frontier& records) {
-  RecordCursor cursor(store_, records, extent_.applied);
+Status Journal::KeepSalvage() {
+  RecordCursor cursor(store_, extent_.floor, extent_.applied);
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());
     if (!record.has_value()) {

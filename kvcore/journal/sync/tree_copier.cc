@@ -162,7 +162,7 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
               "this machine has unsent changes from before its conversion, which the cluster "
               "reached without it; copy them out, and join again with an empty data directory");
   }
-  KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree(records));
+  KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());
   KVFS_CO_RETURN_IF_ERROR(shared_.base->Retire(digest));
   Status status = co_await EraseTree();
   while (status.ok()) {

@@ -1,5 +1,6 @@
 // Machines that come back from a backup or a removal, and change files that the others have
 // forgotten.
+#include "kvcore/proto/rpc.pb.h"
 #include "tests/sim/local_first/roster_test_support.h"
 #include "tests/support/seeds.h"
 
@@ -102,6 +103,26 @@ TEST_F(FromThePast, RestoredStoreKeepsTheContentOfWhatItRenames) {
   DeleteFiles();
   Restore(kB);
   TouchFiles();
+  ExpectFilesOnEachAlone();
+}
+
+TEST_F(FromThePast, RenamesMayArriveBeforeTheRestoredStoreCopiesTheTree) {
+  WriteFiles();
+  BackUp(kB);
+  DeleteFiles();
+  Restore(kB);
+  TouchFiles();
+  const auto touched = JournalOf(kB).shared().journal->extent().applied;
+  DropAlso([](const env::Message& message) {
+    node::pb::RpcHeader header;
+    return message.from == kB + 1 && header.ParseFromString(message.header) &&
+           static_cast<replication::Method>(header.method()) == replication::Method::kJournalFetch;
+  });
+  bus().MendAll();
+  ASSERT_TRUE(
+      Within(60 * kSecond, [&] { return JournalOf(kA).shared().journal->HasApplied(touched); }));
+  Sleep(kUntilForgotten);
+  DropAlso({});
   ExpectFilesOnEachAlone();
 }
 
