@@ -267,14 +267,19 @@ Task<Status> ReferenceKeeper::AddJobsForAllFiles() {
 }
 
 Fill ReferenceKeeper::fill() const {
-  return idle_at_ != shared_.journal->content_job_count() ? Fill::kFetching
-         : awaits_absent_                                 ? Fill::kAwaitsAbsent
-                                                          : Fill::kDone;
+  if (idle_at_ != shared_.journal->content_job_count()) {
+    return Fill::kFetching;
+  }
+  if (!awaits_absent_) {
+    return Fill::kDone;
+  }
+  // A member that has come since then has not been asked yet.
+  return waiting_since_ == shared_.progress->connectivity() ? Fill::kAwaitsAbsent : Fill::kFetching;
 }
 
 void ReferenceKeeper::ResumeWaiting() {
   const uint64_t connectivity = shared_.progress->connectivity();
-  const bool has_moved = std::exchange(waiting_since_, connectivity) != connectivity;
+  const bool has_moved = waiting_since_.exchange(connectivity) != connectivity;
   const std::vector<env::NodeId> members = shared_.members->Get()->nodes;
   const bool has_changed = std::exchange(waiting_among_, members) != members;
   // The time covers a file that was replaced just when its chunks were asked for.
@@ -288,6 +293,7 @@ void ReferenceKeeper::ResumeWaiting() {
 Task<Result<bool>> ReferenceKeeper::Process() {
   constexpr int64_t kPausePerPass = 100;
   constexpr int64_t kMinPauseMicros = 2'000'000;
+  const bool is_first_pass = std::exchange(is_first_pass_, false);
   ResumeWaiting();
   const uint64_t count = shared_.journal->content_job_count();
   bool has_worked = false;
@@ -301,6 +307,10 @@ Task<Result<bool>> ReferenceKeeper::Process() {
     const bool had_waiting = !waiting_.empty();
     const int64_t began = shared_.Now();
     KVFS_CO_ASSIGN_OR_RETURN(has_worked, co_await RunJobs(/*fetches=*/true));
+    if (is_first_pass && !waiting_.empty()) {  // it runs before the members are connected
+      waiting_.clear();
+      co_return false;
+    }
     if (!had_waiting) {
       // A first copy that has left a few files must not wait for a multiple of its whole time.
       const int64_t took = std::min(shared_.Now() - began, kAskMicros * std::ssize(waiting_));

@@ -61,9 +61,10 @@ class ReferenceKeeper {
   // The keys of the jobs that lack a chunk which no reachable member has. Passes skip them.
   std::set<Bytes> waiting_;
   std::atomic<bool> awaits_absent_{false};  // there are some, and not all members were asked
-  uint64_t waiting_since_ = 0;              // Progress::connectivity()
+  std::atomic<uint64_t> waiting_since_{0};  // Progress::connectivity()
   std::vector<env::NodeId> waiting_among_;  // the members then
   int64_t resume_micros_ = 0;
+  bool is_first_pass_ = true;
 };
 
 }  // namespace kvfs::journal
