@@ -3,6 +3,7 @@
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 from folders import Folders
+from real_programs import PROGRAMS
 
 
 class DryRun(Folders):
@@ -38,6 +39,16 @@ class DryRun(Folders):
         self.assertRegex(said, r"verified 5 files \(.*\); 42 already there")
         self.assertIn("kept both versions of 2 files", said)
         self.assertIn("brought back " + brought_back, said)
+
+    def test_database_is_one_conflict(self):
+        self.shell(1, PROGRAMS + f"crash a.db; level db one; cp -r a.db* db '{self.folders[2]}'")
+        self.kvfs(1, "adopt")
+        token = self.token()
+        for machine in (1, 2):
+            self.shell(machine, PROGRAMS + f"level db key{machine}; crash a.db")
+        said = self.kvfs(2, "join", "--adopt", "--dry-run", token)
+        self.assertIn("would keep both versions of 2 files:\n  a.db\n  db\n", said)
+        self.assertNotIn("bring back", said)
 
     def test_what_would_stop_the_command_stops_the_dry_run(self):
         self.assertIn("inside", self.kvfs(1, "adopt", "-n", "--data", self.folders[1] / "d", code=1))

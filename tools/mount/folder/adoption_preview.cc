@@ -12,6 +12,7 @@
 #include "fs/chunk/tree_change.h"
 #include "fs/chunk/zeros.h"
 #include "fs/meta/model/conflict.h"
+#include "fs/meta/model/groups.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "tools/common/cli/printable.h"
@@ -133,12 +134,23 @@ class FolderWalk {
       return ErrnoStatus("cannot list " + folder_ + directory, error);
     }
     std::ranges::sort(names);
+    const size_t conflicts = preview_.conflicts.size();
+    const size_t brought_back = preview_.brought_back.size();
+    const uint64_t new_files = preview_.new_files;
     for (const std::string& name : names) {
       std::string path = directory;
       path.append("/").append(name);
       if (!skipped_.contains(path)) {
         KVFS_RETURN_IF_ERROR(Visit(path));
       }
+    }
+    // Two sides of a unit are not merged file by file.
+    const auto* const group = fs::groups::KindOfDirectory({}, {names.begin(), names.end()});
+    if (group != nullptr && !group->is_git && MarkAt(directory) == kIsDirectory &&
+        preview_.new_files > new_files) {
+      preview_.brought_back.resize(brought_back);
+      preview_.conflicts.resize(conflicts);
+      preview_.conflicts.push_back(directory.substr(1));
     }
     return Status::Ok();
   }
@@ -165,21 +177,44 @@ class FolderWalk {
     return VisitEntries(path);
   }
 
+  // Returns the database that the file belongs to, if both sides have that.
+  std::optional<std::string> CommonDatabaseOf(const std::string& path) const {
+    const size_t name = path.rfind('/') + 1;
+    const std::optional<Bytes> main = fs::groups::MainFileOf(ByteView(path).substr(name));
+    if (!main.has_value()) {
+      return std::nullopt;
+    }
+    const std::string database = path.substr(0, name) + *main;
+    struct stat attr {};
+    const bool is_common = lstat((folder_ + database).c_str(), &attr) == 0 &&
+                           fs::groups::MayBeDatabase(attr.st_mode, attr.st_size) &&
+                           MarkAt(database).value_or(kWasDeleted) != kWasDeleted;
+    return is_common ? std::optional(database) : std::nullopt;
+  }
+
+  void AddConflict(const std::string& path) {
+    if (conflicted_.insert(path).second) {
+      preview_.conflicts.push_back(path.substr(1));
+    }
+  }
+
   Status VisitFile(const std::string& path, const struct stat& attr) {
     const std::optional<uint64_t> mark = MarkAt(path);
     const bool is_list = path.substr(1) == fs::kIgnoreFileName;  // its lines are merged
-    if (mark == kWasDeleted) {
+    const std::optional<std::string> database = CommonDatabaseOf(path);
+    if (mark == kWasDeleted && !database.has_value()) {
       preview_.brought_back.push_back(path.substr(1));
-    } else if (mark == kIsUnknown || (mark.has_value() && !compares_content_)) {
+    } else if (mark == kIsUnknown ||
+               ((mark.has_value() || database.has_value()) && !compares_content_)) {
       preview_.undecided.push_back(path.substr(1));
-    } else if (mark.has_value()) {
+    } else if (mark.has_value() || database.has_value()) {
       KVFS_ASSIGN_OR_RETURN(const Bytes digest, DigestOfEntry(folder_ + path, attr));
-      if (*mark == PreviewOfContent(digest)) {
+      if (mark == PreviewOfContent(digest)) {
         ++preview_.equal_files;
         return Status::Ok();
       }
       if (!is_list) {
-        preview_.conflicts.push_back(path.substr(1));
+        AddConflict(database.value_or(path));
       }
     }
     preview_.adds_to_list = preview_.adds_to_list || is_list;
@@ -195,6 +230,7 @@ class FolderWalk {
   std::string code_;
   std::map<uint64_t, uint64_t> theirs_;  // as in admin::TreePreview
   std::set<std::string> skipped_;
+  std::set<std::string> conflicted_;
   AdoptionPreview preview_;
 };
 
