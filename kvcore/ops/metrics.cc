@@ -173,6 +173,11 @@ void AddEngineMetrics(const admin::EngineStats& stats, MetricList* list) {
   list->Counter("kvfs_engine_cache_hits_total", "Block cache hits.", bytes(stats.cache_hits()));
   list->Counter("kvfs_engine_cache_misses_total", "Block cache misses.",
                 bytes(stats.cache_misses()));
+  list->Counter("kvfs_engine_bloom_checks_total", "Lookups in the Bloom filter of a table.",
+                bytes(stats.bloom_checks()));
+  list->Counter("kvfs_engine_bloom_avoided_reads_total",
+                "Those that showed the key to be absent, so that the table was not read.",
+                bytes(stats.bloom_avoided_reads()));
   list->Counter("kvfs_engine_user_written_bytes_total", "Bytes submitted to the storage engine.",
                 bytes(stats.user_bytes_written()));
   list->Counter("kvfs_engine_disk_written_bytes_total",

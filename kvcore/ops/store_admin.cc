@@ -33,6 +33,8 @@ void FillEngineStats(const engine::Stats& stats, admin::EngineStats* out) {
   out->set_cache_bytes(stats.cache_bytes);
   out->set_cache_hits(stats.cache_hits);
   out->set_cache_misses(stats.cache_misses);
+  out->set_bloom_checks(stats.bloom_checks);
+  out->set_bloom_avoided_reads(stats.bloom_avoided_reads);
   out->set_memory_bytes(stats.memory_bytes);
   out->set_pending_compaction_bytes(stats.pending_compaction_bytes);
   out->set_needed_blob_bytes(stats.needed_blob_bytes);

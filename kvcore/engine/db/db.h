@@ -60,6 +60,7 @@ struct Stats {
   uint64_t disk_bytes_written = 0;  // log, flush, compaction, blobs
   uint64_t syncs = 0;               // fdatasync calls made for Sync()
   uint64_t cache_bytes = 0, cache_hits = 0, cache_misses = 0;
+  uint64_t bloom_checks = 0, bloom_avoided_reads = 0;
   uint64_t memory_bytes = 0;  // everything the engine holds
   uint64_t pending_compaction_bytes = 0;
   uint64_t needed_blob_bytes = 0;       // of blob_bytes

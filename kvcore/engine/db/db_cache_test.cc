@@ -34,5 +34,25 @@ TEST(DbCacheTest, ASmallOneHoldsFiltersAndIndexes) {
   EXPECT_LT(db->GetStats().cache_misses - before, kLookups * 11 / 10);
 }
 
+TEST(DbCacheTest, BloomFiltersCountTheReadsThatTheyAvoid) {
+  Machine machine(1);
+  Options options;
+  options.reserve_bytes = 0;
+  auto opened = Db::Open(options, machine.env(), kDirectory);
+  ASSERT_TRUE(opened.ok());
+  const auto db = std::move(*opened);
+  WriteBatch batch;
+  batch.Put("a", "1");
+  batch.Put("z", "1");
+  ASSERT_TRUE(db->Write(batch).ok());
+  ASSERT_TRUE(machine.scheduler->Run(db->CompactAll()).ok());
+
+  const Stats before = db->GetStats();
+  ASSERT_TRUE(db->Get("a").ok());
+  ASSERT_EQ(db->Get("m").status().code(), Code::kNotFound);
+  EXPECT_EQ(db->GetStats().bloom_checks - before.bloom_checks, 2U);
+  EXPECT_EQ(db->GetStats().bloom_avoided_reads - before.bloom_avoided_reads, 1U);
+}
+
 }  // namespace
 }  // namespace kvfs::engine::testing

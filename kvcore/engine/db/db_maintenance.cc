@@ -104,6 +104,8 @@ Stats DbImpl::GetStats() const {
   stats.cache_bytes = cache.bytes;
   stats.cache_hits = cache.hits;
   stats.cache_misses = cache.misses;
+  stats.bloom_checks = tables_.bloom_counts()->checks.load();
+  stats.bloom_avoided_reads = tables_.bloom_counts()->avoided_reads.load();
   stats.memory_bytes += stats.memtable_bytes + arena_pool_->MemoryBytes() + cache.bytes;
   stats.pending_compaction_bytes = PendingCompactionBytes(version, options_);
   stats.waiting_deletion_bytes = deleter_.WaitingBytes();

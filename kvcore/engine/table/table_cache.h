@@ -25,6 +25,7 @@ class TableCache {
   // See Options::skips_damage. Call it before the first read.
   void SkipDamage() { skips_damage_ = true; }
   bool skips_damage() const { return skips_damage_; }
+  BloomCounts* bloom_counts() const { return &bloom_counts_; }
 
  private:
   env::FileSystem* const files_;
@@ -33,6 +34,7 @@ class TableCache {
   const std::shared_ptr<const Cipher> cipher_;
   ClockCache<Table> tables_;  // each charged 1
   bool skips_damage_ = false;
+  mutable BloomCounts bloom_counts_;
 };
 
 }  // namespace kvfs::engine

@@ -111,10 +111,15 @@ uint64_t Table::MemoryBytes() const {
 }
 
 Result<std::optional<FoundEntry>> Table::Get(ByteView user_key, uint64_t sequence,
-                                             bool fill_cache) const {
+                                             bool fill_cache, BloomCounts* counts) const {
   if (footer_.filter.size != 0) {
     KVFS_ASSIGN_OR_RETURN(const auto filter, GetBlock(footer_.filter, true));
-    if (!BloomMayContain(*filter, BloomHash(user_key))) {
+    const bool is_absent = !BloomMayContain(*filter, BloomHash(user_key));
+    if (counts != nullptr) {
+      counts->checks.fetch_add(1, std::memory_order_relaxed);
+      counts->avoided_reads.fetch_add(is_absent ? 1 : 0, std::memory_order_relaxed);
+    }
+    if (is_absent) {
       return std::optional<FoundEntry>();
     }
   }

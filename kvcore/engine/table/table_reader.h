@@ -3,6 +3,7 @@
 // the properties stay in memory. Held by shared_ptr (TableCache, iterators).
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -22,6 +23,11 @@ namespace kvfs::engine {
 // Decompressed blocks by (file number, offset).
 using BlockCache = ClockCache<Bytes>;
 
+struct BloomCounts {
+  std::atomic<uint64_t> checks{0};
+  std::atomic<uint64_t> avoided_reads{0};
+};
+
 class Table : public std::enable_shared_from_this<Table> {
  public:
   // Reads footer and properties. `name` is for messages; `cache` outlives the table; `cipher`: of
@@ -33,7 +39,8 @@ class Table : public std::enable_shared_from_this<Table> {
 
   // The newest entry of `user_key` at or below `sequence`; nullopt if there is none here.
   Result<std::optional<FoundEntry>> Get(ByteView user_key, uint64_t sequence,
-                                        bool fill_cache = true) const;
+                                        bool fill_cache = true,
+                                        BloomCounts* counts = nullptr) const;
   // Holds the table alive.
   std::unique_ptr<InternalIterator> NewIterator(bool fill_cache = true,
                                                 bool skips_damage = false) const;

@@ -30,7 +30,8 @@ Result<std::optional<FoundEntry>> Version::Get(TableCache* tables, ByteView user
       continue;
     }
     KVFS_ASSIGN_OR_RETURN(const auto table, tables->Get(file->meta.number));
-    KVFS_ASSIGN_OR_RETURN(auto found, table->Get(user_key, sequence, fill_cache));
+    KVFS_ASSIGN_OR_RETURN(auto found,
+                          table->Get(user_key, sequence, fill_cache, tables->bloom_counts()));
     if (found) {
       return found;
     }
@@ -42,7 +43,8 @@ Result<std::optional<FoundEntry>> Version::Get(TableCache* tables, ByteView user
       continue;
     }
     KVFS_ASSIGN_OR_RETURN(const auto table, tables->Get((*it)->meta.number));
-    KVFS_ASSIGN_OR_RETURN(auto found, table->Get(user_key, sequence, fill_cache));
+    KVFS_ASSIGN_OR_RETURN(auto found,
+                          table->Get(user_key, sequence, fill_cache, tables->bloom_counts()));
     if (found) {
       return found;
     }
