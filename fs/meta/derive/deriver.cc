@@ -46,6 +46,18 @@ bool HoldsItsName(const pb::Seat& seat) {
 
 }  // namespace
 
+Node* Deriver::Outdate(Node* node) {
+  outdated_[node->facts.ref.ino] = node->facts.ref.home;
+  return node;
+}
+
+void Deriver::Release(Ino ino) {
+  assert(changed_.empty() && "it would keep a pointer to the node");
+  if (files_ == Files::kShelved) {
+    workspace_->Shelve(ino);
+  }
+}
+
 // ---- Facts ----
 
 void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp& record) {
@@ -57,12 +69,12 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
     return;
   }
   Node* const node = workspace_->Get(ref);
-  node->is_changed = true;
+  node->is_changed = node->has_new_facts = true;
   if (fact.kind() == pb::Fact::TIMES) {  // they decide nothing
     ApplyChange(change, record, &node->facts.own);
-    outdated_[ref.ino] = node;
+    Outdate(node);
     if (const Ino group = node->state.group(); group != 0) {
-      outdated_[group] = Directory(group);
+      Outdate(Directory(group));
     }
     return;
   }
@@ -222,7 +234,7 @@ void Deriver::Reclaim(Node* node) {
   node->is_changed = true;
   node->view.reset();
   const InodeView& view = ViewOf(node);
-  outdated_[ino] = node;
+  Outdate(node);
   std::map<Bytes, const pb::Claim*> wanted;
   for (const pb::Claim& claim : view.claims) {
     wanted[SeatId(claim)] = &claim;
@@ -326,13 +338,18 @@ void Deriver::Decide(SlotName name) {
       Contest({directory, slot, listing.project(), listing.is_in_trash()}, rivals);
   Items& items = slot_items_[name] = {};
   RenderSlot(name_key_, rivals, verdict, &items);
+  std::vector<Ino> decided;
   for (size_t i = 0; i < seats.size(); ++i) {
     const auto [node, seat] = seats[i];
+    decided.push_back(node->facts.ref.ino);
     const pb::Outcome& outcome = verdict.outcomes[i];
     SetOutcome(node, seat, outcome);
     if (node->facts.is_directory()) {
       Regroup(node, outcome.heir() != 0 ? outcome.heir() : node->facts.ref.ino, outcome);
     }
+  }
+  for (const Ino ino : decided) {
+    Release(ino);
   }
 }
 
@@ -345,8 +362,7 @@ void Deriver::SetOutcome(Node* node, pb::Seat* seat, pb::Outcome outcome) {
   if (!node->facts.is_directory()) {
     node->state.set_names(node->state.names() + (IsName(*seat) ? 1 : 0) - (was_name ? 1 : 0));
   }
-  node->is_changed = true;
-  outdated_[node->facts.ref.ino] = node;
+  Outdate(node)->is_changed = true;
 }
 
 void Deriver::Regroup(Node* directory, Ino group, const pb::Outcome& context) {
@@ -363,7 +379,7 @@ void Deriver::Regroup(Node* directory, Ino group, const pb::Outcome& context) {
       if (one == 0) {
         continue;
       }
-      Node* const head = outdated_[one] = Directory(one);
+      Node* const head = Outdate(Directory(one));
       head->is_changed = true;
       auto& members = *head->state.mutable_members();
       members.erase(std::remove(members.begin(), members.end(), ino), members.end());
@@ -374,7 +390,7 @@ void Deriver::Regroup(Node* directory, Ino group, const pb::Outcome& context) {
       reopen(ino, one);
     }
   } else if (group != 0 && group != ino && outdated_.contains(ino)) {
-    outdated_[group] = Directory(group);  // a member's mode counts for the union
+    Outdate(Directory(group));  // a member's mode counts for the union
   }
   if (state.project() != context.project() || state.is_in_trash() != context.is_in_trash()) {
     state.set_project(context.project());
@@ -493,24 +509,28 @@ void Deriver::ReplaceNodeItems(Node* node, ItemChanges* changes) {
 void Deriver::Render() {
   Derive();
   ItemChanges changes;
-  for (auto& [slot, items] : std::exchange(slot_items_, {})) {
-    ItemNames* const shown = workspace_->GetSlot(slot.first, slot.second)->mutable_items();
+  while (!slot_items_.empty()) {  // one by one, so that no item is in memory twice
+    const auto rendered = slot_items_.extract(slot_items_.begin());
+    const auto [directory, slot] = rendered.key();
+    ItemNames* const shown = workspace_->GetSlot(directory, slot)->mutable_items();
     for (const pb::ItemName& name : *shown) {
       changes.try_emplace({name.pk(), name.ck()});
     }
     shown->Clear();
-    for (auto& [name, value] : items) {
+    for (auto& [name, value] : rendered.mapped()) {
       AddName(name, shown);
       changes[name] = std::move(value);
     }
   }
   // Setting an item can change a directory's count of subdirectories, or its usage.
   while ((!changes.empty() || !outdated_.empty()) && workspace_->ok()) {
-    for (const auto& [ino, node] : std::exchange(outdated_, {})) {
-      ReplaceNodeItems(node, &changes);
+    for (const auto& [ino, home] : std::exchange(outdated_, {})) {
+      ReplaceNodeItems(workspace_->Get({.ino = ino, .home = home}), &changes);
+      Release(ino);
     }
-    for (auto& [name, value] : std::exchange(changes, {})) {
-      SetItem(name, std::move(value));
+    while (!changes.empty()) {
+      const auto change = changes.extract(changes.begin());
+      SetItem(change.key(), std::move(change.mapped()));
     }
   }
 }
@@ -534,7 +554,7 @@ void Deriver::SetItem(const ItemName& name, std::optional<Bytes> value) {
   }
   for (const auto& [tally, sign] : {std::pair(before, -1), std::pair(after, 1)}) {
     if (const Ino ino = tally.parent != 0 ? tally.parent : tally.project; ino != 0) {
-      pb::InodeState& state = (outdated_[ino] = Directory(ino))->state;
+      pb::InodeState& state = Outdate(Directory(ino))->state;
       state.set_subdirectories(state.subdirectories() + (tally.parent != 0 ? sign : 0));
       state.set_used_files(state.used_files() + (tally.parent != 0 ? 0 : sign));
       state.set_used_bytes(state.used_bytes() + sign * tally.bytes);

@@ -19,9 +19,15 @@ namespace kvfs::fs::derive {
 
 class Deriver {
  public:
+  // What becomes of a file that a step is done with.
+  enum class Files : uint8_t {
+    kKept,  // for a caller that looks at the nodes afterwards
+    kShelved,
+  };
+
   // Borrows `workspace`.
-  Deriver(Workspace* workspace, const SipHashKey& name_key)
-      : workspace_(workspace), name_key_(name_key) {}
+  Deriver(Workspace* workspace, const SipHashKey& name_key, Files files = Files::kKept)
+      : workspace_(workspace), name_key_(name_key), files_(files) {}
 
   void Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp& record);
   // Steps 1 to 3. More changes may follow.
@@ -37,6 +43,9 @@ class Deriver {
   using SlotName = std::pair<Ino, Slot>;
 
   Node* Directory(Ino ino) { return workspace_->Get(DirectoryRef(ino)); }
+  // Notes that the node's items must be rendered again, and returns it.
+  Node* Outdate(Node* node);
+  void Release(Ino ino);
   void NoteCompanions(Node* file);
   void NoteChunks(Node* file, const pb::FactChange& change);
   void NoteChunksOfCopies(Node* file);
@@ -63,13 +72,14 @@ class Deriver {
 
   Workspace* const workspace_;
   const SipHashKey name_key_;
+  const Files files_;
 
   // What each step has left to do.
   std::set<Ino> moved_;
   std::map<Ino, Node*> changed_;
   std::set<SlotName> open_slots_;
   std::map<SlotName, Items> slot_items_;
-  std::map<Ino, Node*> outdated_;
+  std::map<Ino, Ino> outdated_;  // with its home
 };
 
 }  // namespace kvfs::fs::derive

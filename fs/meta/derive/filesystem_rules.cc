@@ -64,7 +64,7 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   const pb::Stamp stamp = derive::ToProto({record.time, record.dot});
   derive::Workspace workspace(tree);
   KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
-  derive::Deriver deriver(&workspace, name_key);
+  derive::Deriver deriver(&workspace, name_key, derive::Deriver::Files::kShelved);
   client::Salvage salvage;
   for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
     if (derive::ForgetsInodeInUse(inode, &workspace)) {

@@ -1,6 +1,7 @@
 #include "fs/meta/derive/workspace.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
@@ -30,6 +31,21 @@ uint64_t LastNumber(ByteView key) {
   key.remove_prefix(key.size() - std::min(key.size(), sizeof(uint64_t)));
   uint64_t number = 0;
   return GetBigEndian64(&key, &number) ? number : 0;
+}
+
+// Whether the stored row, the seats and the state say all about the node.
+bool MayBeShelved(const Node& node) {
+  const bool has_one_row = !node.seats_before.empty() && node.state.far_links() == 0;
+  const bool has_link_items = std::max(node.names_before, node.state.names()) > 1;
+  return !node.facts.is_directory() && !node.has_new_facts && has_one_row && !has_link_items &&
+         node.link_items.empty();
+}
+
+pb::InodeRow ParseShelved(const Bytes& shelved) {
+  pb::InodeRow row;
+  [[maybe_unused]] const bool is_parsed = row.ParseFromString(shelved);
+  assert(is_parsed && "it has never left the memory");
+  return row;
 }
 
 }  // namespace
@@ -98,7 +114,49 @@ Node* Workspace::Get(InodeRef ref) {
     LoadLink(node, link);
   }
   LoadFirstLink(node);
+  Unshelve(node);
   return Get(ref);
+}
+
+void Workspace::Shelve(Ino ino) {
+  const auto at = nodes_.find(ino);
+  if (at == nodes_.end() || !MayBeShelved(at->second)) {
+    return;
+  }
+  Node& file = at->second;
+  if (file.is_changed) {
+    pb::InodeRow row;
+    row.set_home(file.facts.ref.home);
+    row.mutable_state()->Swap(&file.state);
+    for (auto& [id, seat] : file.seats) {
+      *row.mutable_own()->add_seats() = std::move(seat);
+    }
+    shelved_[ino] = row.SerializeAsString();
+  }
+  Drop(file);
+}
+
+void Workspace::Drop(const Node& file) {
+  const InodeRef ref = file.facts.ref;
+  nodes_.erase(ref.ino);
+  rows_before_.erase(RowKey(Row::kInode, {ref.ino}));
+  items_before_.erase(ItemOf(ref.home, keys::Inode(ref.ino)));
+  items_before_.erase(ItemOf(ref.home, keys::Inline(ref.ino)));
+}
+
+void Workspace::Unshelve(Node* node) {
+  const auto shelved = shelved_.extract(node->facts.ref.ino);
+  if (shelved.empty()) {
+    return;
+  }
+  pb::InodeRow row = ParseShelved(shelved.mapped());
+  node->state.Swap(row.mutable_state());
+  node->seats.clear();
+  for (pb::Seat& seat : *row.mutable_own()->mutable_seats()) {
+    const Bytes id = SeatId(seat.claim());
+    node->seats[id] = std::move(seat);
+  }
+  node->is_changed = true;
 }
 
 void Workspace::LoadLink(Node* file, uint64_t link) {
@@ -324,8 +382,18 @@ Result<client::TreeEffects> Workspace::Finish() {
       Save(&node);
     }
   }
-  for (const auto& [key, row] : slots_) {
-    Write(RowKey(Row::kSlot, {key.first, key.second}), row.SerializeAsString());
+  while (!slots_.empty()) {
+    const auto slot = slots_.extract(slots_.begin());
+    const Bytes key = RowKey(Row::kSlot, {slot.key().first, slot.key().second});
+    Write(key, slot.mapped().SerializeAsString());
+    rows_before_.erase(key);
+  }
+  while (!shelved_.empty() && ok()) {
+    const auto& [ino, shelved] = *shelved_.begin();
+    const InodeRef ref{.ino = ino, .home = ParseShelved(shelved).home()};
+    Node* const file = Get(ref);
+    Save(file);
+    Drop(*file);
   }
   for (const auto& [ck, row] : notes_) {
     Write(RowKey(Row::kNote) + ck, row.SerializeAsString());
