@@ -47,6 +47,26 @@ class OnAMount:
             harness.wait_for("the daemon to end", lambda: harness.has_ended(daemon))
         eventually(lambda: self.assertEqual(self.on(1, "stat -f . > /dev/null; cat f"), "new\n"))
 
+    def test_backup_reads_a_moment(self):
+        self.on(1, """mkdir d; head -c 300K /dev/urandom > d/f; ln d/f d/link; ln -s f d/symlink
+                   truncate -s 1T d/sparse; echo end >> d/sparse; setfattr -n user.a -v b d/f; sync d/f
+                   for block in 3 40; do
+                     dd if=/dev/urandom of=d/f bs=4K count=1 seek=$block conv=notrunc,fsync status=none
+                   done; kvfs-admin backup . ../backups --name one; kvfs-admin restore ../backups ../one""")
+        self.assertEqual(os.listdir(self.top), ["d"], "it has taken a snapshot")
+        self.on(1, "cmp d/f ../one/d/symlink; test ../one/d/f -ef ../one/d/link")
+        self.assertEqual(self.on(1, "cd ../one/d; tail -c 4 sparse; getfattr --only-values -n user.a f"),
+                         "end\nb")
+        again = json.loads(self.on(1, "kvfs-admin backup . ../backups --name two --json"))
+        self.assertEqual((again["entries"], again["read_bytes"]), (6, 0))
+
+    def test_earlier_version_has_the_blocks_that_were_written_in_place(self):
+        overwrite = "dd if=/dev/urandom of=f bs=4K count=1 seek=3 conv=notrunc,fsync status=none"
+        self.on(1, f"head -c 300K /dev/urandom > f; sync f; {overwrite}; cp f ../then")
+        time.sleep(1.2)  # a pause makes a moment
+        then = time.time()
+        self.on(1, f"{overwrite}; kvfs history f --print --at @{then:.6f} | cmp - ../then")
+
     def test_rewind_of_the_root_follows_what_has_changed(self):
         self.on(1, """
             mkdir -p quiet/deep born moved/to linked/too mode/of; (cd quiet/deep; seq 200 | xargs touch)

@@ -11,6 +11,7 @@
 #include <set>
 
 #include "tests/support/noise.h"
+#include "tests/support/directory_source.h"
 #include "tests/support/temp_directory.h"
 #include "tools/backup/earlier.h"
 #include "tools/backup/load.h"
@@ -93,7 +94,7 @@ class BackupTest : public ::testing::Test {
   Result<SaveCounts> SaveAs(const std::string& name, const std::atomic<bool>* cancelled = nullptr) {
     KVFS_ASSIGN_OR_RETURN(const auto repository, Repository::Open(directory / "backups", true));
     SaveRequest request;
-    request.directory = source;
+    request.source = &tree;
     request.name = name;
     request.is_cancelled = cancelled;
     return Save(request, repository.get());
@@ -115,6 +116,7 @@ class BackupTest : public ::testing::Test {
   test::TempDirectory directory{stdfs::exists("/dev/shm") ? stdfs::path("/dev/shm")
                                                           : stdfs::temp_directory_path()};
   const std::string source;
+  test::DirectorySource tree{source};
 };
 
 TEST_F(BackupTest, RestoredTreeIsTheSame) {
@@ -162,7 +164,7 @@ TEST_F(BackupTest, OnlyWhatIsNewIsReadAndWritten) {
 TEST_F(BackupTest, InterruptedRunsGoOn) {
   std::atomic<bool> cancelled{false};
   SaveRequest request;
-  request.directory = source;
+  request.source = &tree;
   request.name = "one";
   request.is_cancelled = &cancelled;
   request.progress = [&](const SaveCounts& counts) { cancelled = counts.new_chunks >= 7; };

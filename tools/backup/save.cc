@@ -1,9 +1,6 @@
 #include "tools/backup/save.h"
 
-#include <dirent.h>
-#include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,7 +8,6 @@
 #include <map>
 #include <optional>
 
-#include "kvcore/env/posix/unique_fd.h"
 #include "tools/backup/earlier.h"
 #include "tools/backup/frames.h"
 #include "tools/common/os/paths.h"
@@ -19,16 +15,9 @@
 namespace kvfs::tools {
 namespace {
 
-using env::posix::UniqueFd;
-
 constexpr uint64_t kMostInlineBytes = 4096;
 constexpr size_t kHashesPerFrame = 4096;
 constexpr uint64_t kMostNamedHoles = 64;  // in a row; of more, the next frame says where it begins
-
-void SetTime(const timespec& from, backup::Time* to) {
-  to->set_seconds(from.tv_sec);
-  to->set_nanos(static_cast<uint32_t>(from.tv_nsec));
-}
 
 class Saver {
  public:
@@ -38,115 +27,57 @@ class Saver {
   void Believe(EarlierBackup earlier) { earlier_.push_back(std::move(earlier)); }
 
   Result<SaveCounts> Run() {
-    UniqueFd top(open(request_.directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (top.get() < 0) {
-      return ErrnoStatus("cannot open " + request_.directory, errno);
-    }
-    KVFS_RETURN_IF_ERROR(SaveEntry(top.get(), "", ""));
-    KVFS_RETURN_IF_ERROR(Enter(std::move(top), ""));
+    KVFS_ASSIGN_OR_RETURN(const Source::File top, request_.source->Top());
+    KVFS_RETURN_IF_ERROR(SaveEntry(top));
+    KVFS_RETURN_IF_ERROR(Enter(top));
     while (!levels_.empty()) {
-      Level& level = levels_.back();
-      if (level.next == level.names.size()) {
+      if (levels_.back().empty()) {
         levels_.pop_back();
         continue;
       }
-      const std::string name = level.names[level.next++];
-      const std::string path = level.path + "/" + name;
-      KVFS_RETURN_IF_ERROR(SaveEntry(level.fd.get(), name, path));
-      if (is_directory_) {
-        UniqueFd fd(
-            openat(level.fd.get(), name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-        if (fd.get() < 0) {
-          return ErrnoStatus("cannot open " + Shown(path), errno);
-        }
-        KVFS_RETURN_IF_ERROR(Enter(std::move(fd), path));
+      const Source::File file = std::move(levels_.back().back());
+      levels_.back().pop_back();
+      KVFS_RETURN_IF_ERROR(SaveEntry(file));
+      if (S_ISDIR(file.entry.mode())) {
+        KVFS_RETURN_IF_ERROR(Enter(file));
       }
     }
     return counts_;
   }
 
  private:
-  struct Level {
-    UniqueFd fd;
-    std::string path;
-    std::vector<std::string> names;
-    size_t next = 0;
-  };
-
-  std::string Shown(const std::string& path) const { return request_.directory + path; }
-
-  Status Enter(UniqueFd fd, const std::string& path) {
-    Level level;
-    level.path = path;
-    const int copy = dup(fd.get());
-    DIR* const directory = copy < 0 ? nullptr : fdopendir(copy);
-    if (directory == nullptr) {
-      return ErrnoStatus("cannot read " + Shown(path), errno);
-    }
-    errno = 0;
-    while (const dirent* entry = readdir(directory)) {
-      const std::string name = entry->d_name;
-      if (name != "." && name != "..") {
-        level.names.push_back(name);
-      }
-      errno = 0;
-    }
-    const int error = errno;
-    closedir(directory);
-    if (error != 0) {
-      return ErrnoStatus("cannot read " + Shown(path), error);
-    }
-    std::sort(level.names.begin(), level.names.end());
-    level.fd = std::move(fd);
-    levels_.push_back(std::move(level));
+  Status Enter(const Source::File& directory) {
+    KVFS_ASSIGN_OR_RETURN(std::vector<Source::File> files, request_.source->List(directory));
+    std::ranges::sort(files, std::greater(), [](const Source::File& file) -> const std::string& {
+      return file.entry.name();
+    });
+    levels_.push_back(std::move(files));
     return Status::Ok();
   }
 
-  // `name` empty: the directory itself. Sets is_directory_.
-  Status SaveEntry(int directory, const std::string& name, const std::string& path) {
+  Status SaveEntry(const Source::File& file) {
     if (request_.is_cancelled != nullptr && *request_.is_cancelled) {
       return Status::Unavailable("interrupted; run the same command again to resume");
     }
-    struct stat attr {};
-    if (fstatat(directory, name.c_str(), &attr, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0) {
-      return ErrnoStatus("cannot access " + Shown(path), errno);
-    }
-    is_directory_ = S_ISDIR(attr.st_mode);
+    const std::string& path = file.path;
     backup::Frame frame;
     backup::Entry* const entry = frame.mutable_entry();
+    *entry = file.entry;
     entry->set_depth(static_cast<uint32_t>(levels_.size()));
-    entry->set_name(name);
-    entry->set_mode(attr.st_mode);
-    entry->set_uid(attr.st_uid);
-    entry->set_gid(attr.st_gid);
-    entry->set_rdev(attr.st_rdev);
-    entry->set_size(S_ISREG(attr.st_mode) ? static_cast<uint64_t>(attr.st_size) : 0);
-    SetTime(attr.st_atim, entry->mutable_atime());
-    SetTime(attr.st_mtim, entry->mutable_mtime());
-    SetTime(attr.st_ctim, entry->mutable_ctime());
     ++counts_.entries;
     if (request_.progress) {
       request_.progress(counts_);
     }
-    if (!is_directory_ && attr.st_nlink > 1) {
-      const auto [known, is_first] = linked_.emplace(attr.st_ino, linked_.size() + 1);
+    if (!S_ISDIR(entry->mode()) && file.links > 1) {
+      const auto [known, is_first] = linked_.emplace(file.ino, linked_.size() + 1);
       entry->set_linked(known->second);
       if (!is_first) {
+        entry->clear_xattrs();
+        entry->clear_target();
         return Write(frame, path);
       }
     }
-    // /proc/self/fd leads to names that are too long for one path.
-    const std::string reached = "/proc/self/fd/" + std::to_string(directory) + "/" + name;
-    KVFS_RETURN_IF_ERROR(ReadXattrs(reached, path, entry));
-    if (S_ISLNK(attr.st_mode)) {
-      std::string target(static_cast<size_t>(PATH_MAX), '\0');
-      const ssize_t size = readlinkat(directory, name.c_str(), target.data(), target.size());
-      if (size < 0) {
-        return ErrnoStatus("cannot read " + Shown(path), errno);
-      }
-      entry->set_target(target.substr(0, static_cast<size_t>(size)));
-    }
-    if (!S_ISREG(attr.st_mode) || attr.st_size == 0) {
+    if (!S_ISREG(entry->mode()) || entry->size() == 0) {
       return Write(frame, path);
     }
     counts_.bytes += entry->size();
@@ -158,69 +89,23 @@ class Saver {
         return earlier.CopyContent(writer_);
       }
     }
-    const UniqueFd fd(openat(directory, name.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
-    if (fd.get() < 0) {
-      return ErrnoStatus("cannot open " + Shown(path), errno);
-    }
     counts_.read_bytes += entry->size();
     if (entry->size() <= kMostInlineBytes) {
-      KVFS_ASSIGN_OR_RETURN(*entry->mutable_data(), ReadAt(fd.get(), 0, entry->size(), path));
+      KVFS_ASSIGN_OR_RETURN(Source::Piece piece, request_.source->Read(file, 0));
+      piece.bytes.resize(entry->size());  // it may be a hole
+      entry->set_data(std::move(piece.bytes));
       return Write(frame, path);
     }
     KVFS_RETURN_IF_ERROR(Write(frame, path));
-    return SaveContent(fd.get(), entry->size(), path);
+    return SaveContent(file);
   }
 
   Status Write(const backup::Frame& frame, const std::string& path) {
     const Status written = writer_->Write(frame);
-    return written.ok() ? written : written.Annotate(Shown(path));
+    return written.ok() ? written : written.Annotate(request_.shown_as + path);
   }
 
-  Status ReadXattrs(const std::string& reached, const std::string& path, backup::Entry* entry) {
-    std::string names(kMaxXattrBytes, '\0');
-    const ssize_t size = llistxattr(reached.c_str(), names.data(), names.size());
-    if (size < 0) {
-      return errno == EOPNOTSUPP
-                 ? Status::Ok()
-                 : ErrnoStatus("cannot list the extended attributes of " + Shown(path), errno);
-    }
-    names.resize(static_cast<size_t>(size));
-    for (size_t at = 0; at < names.size(); at = names.find('\0', at) + 1) {
-      const std::string name = names.c_str() + at;
-      std::string value(kMaxXattrBytes, '\0');
-      const ssize_t length = lgetxattr(reached.c_str(), name.c_str(), value.data(), value.size());
-      if (length < 0) {
-        if (errno == ENODATA) {
-          continue;
-        }
-        return ErrnoStatus("cannot read the extended attribute " + name + " of " + Shown(path),
-                           errno);
-      }
-      backup::Xattr* const xattr = entry->add_xattrs();
-      xattr->set_name(name);
-      xattr->set_value(value.substr(0, static_cast<size_t>(length)));
-    }
-    return Status::Ok();
-  }
-
-  Result<Bytes> ReadAt(int fd, uint64_t offset, uint64_t size, const std::string& path) {
-    Bytes bytes(size, '\0');
-    size_t done = 0;
-    while (done < size) {
-      const ssize_t got =
-          pread(fd, bytes.data() + done, size - done, static_cast<off_t>(offset + done));
-      if (got < 0 && errno != EINTR) {
-        return ErrnoStatus("cannot read " + Shown(path), errno);
-      }
-      if (got == 0) {
-        return Status::IoError(Shown(path) + " became shorter while it was read");
-      }
-      done += got > 0 ? static_cast<size_t>(got) : 0;
-    }
-    return bytes;
-  }
-
-  Status SaveContent(int fd, uint64_t size, const std::string& path) {
+  Status SaveContent(const Source::File& file) {
     backup::Frame frame;
     backup::Content* content = frame.mutable_content();
     const auto flush = [&]() -> Status {
@@ -233,19 +118,19 @@ class Saver {
       content->set_first(next);
       return written;
     };
+    Source::Piece piece;
     uint64_t offset = 0;
-    while (offset < size) {
+    while (offset < file.entry.size()) {
       if (request_.is_cancelled != nullptr && *request_.is_cancelled) {
         return Status::Unavailable("interrupted; run the same command again to resume");
       }
-      const off_t data = lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
-      if (data < 0) {
-        if (errno == ENXIO) {
-          break;  // a hole up to the end
-        }
-        return ErrnoStatus("cannot read " + Shown(path), errno);
+      if (offset >= piece.offset + piece.bytes.size()) {
+        KVFS_ASSIGN_OR_RETURN(piece, request_.source->Read(file, offset));
       }
-      const uint64_t chunk = std::max(offset, static_cast<uint64_t>(data)) / kBackupChunkBytes;
+      if (piece.bytes.empty()) {
+        break;  // a hole up to the end
+      }
+      const uint64_t chunk = std::max(offset, piece.offset) / kBackupChunkBytes;
       const uint64_t next = content->first() + content->hashes().size() / kHashBytes;
       if (chunk > next + kMostNamedHoles) {
         KVFS_RETURN_IF_ERROR(flush());
@@ -254,8 +139,7 @@ class Saver {
         content->mutable_hashes()->append((chunk - next) * kHashBytes, '\0');
       }
       const uint64_t start = chunk * kBackupChunkBytes;
-      const uint64_t length = std::min<uint64_t>(kBackupChunkBytes, size - start);
-      KVFS_ASSIGN_OR_RETURN(Bytes bytes, ReadAt(fd, start, length, path));
+      Bytes bytes = piece.bytes.substr(start - piece.offset, kBackupChunkBytes);
       bytes.resize(bytes.find_last_not_of('\0') + 1);  // npos + 1 == 0: zeros alone
       if (bytes.empty()) {
         content->mutable_hashes()->append(kHashBytes, '\0');
@@ -279,16 +163,13 @@ class Saver {
     return flush();
   }
 
-  static constexpr size_t kMaxXattrBytes = 65536;
-
   const SaveRequest& request_;
   Repository* const repository_;
   FrameWriter* const writer_;
   std::vector<EarlierBackup> earlier_;
-  std::vector<Level> levels_;
-  std::map<ino_t, uint64_t> linked_;
+  std::vector<std::vector<Source::File>> levels_;  // what is left of each directory, the next last
+  std::map<uint64_t, uint64_t> linked_;
   SaveCounts counts_;
-  bool is_directory_ = false;
 };
 
 }  // namespace

@@ -1,6 +1,6 @@
-// Save: reads a directory, by ordinary system calls, into a repository. What the last backup says
-// of a file is believed where size, mtime and ctime are the same; of the rest only those chunks are
-// written that the repository does not have.
+// Save: reads a tree into a repository. What the last backup says of a file is believed where size,
+// mtime and ctime are the same; of the rest only those chunks are written that the repository does
+// not have.
 #pragma once
 
 #include <atomic>
@@ -8,6 +8,7 @@
 #include <string>
 
 #include "tools/backup/repository.h"
+#include "tools/backup/source.h"
 
 namespace kvfs::tools {
 
@@ -20,7 +21,7 @@ struct SaveCounts {
 };
 
 struct SaveRequest {
-  std::string directory;  // which holds still
+  Source* source = nullptr;
   std::string shown_as;   // what the backup says it is of
   std::string name;       // of the backup
   int64_t taken_seconds = 0;

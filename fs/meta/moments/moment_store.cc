@@ -115,6 +115,11 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joine
     reply->set_wall_mark(mark);
     co_return Status::Ok();
   }
+  if (request->request_case() == Request::kHold) {
+    KVFS_CO_ASSIGN_OR_RETURN(const int64_t tag, log_.Protect(kPresent));
+    reply->mutable_view()->set_tag(tag);
+    co_return Status::Ok();
+  }
   if (request->request_case() == Request::kMakeRoom) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_freeing,
                              co_await collector_.MakeRoom(request->make_room()));

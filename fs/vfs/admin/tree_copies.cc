@@ -7,6 +7,7 @@
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/paths.h"
+#include "fs/vfs/history/history.h"
 #include "fs/vfs/tree/quotas.h"
 #include "fs/vfs/tree/trash_hour.h"
 #include "fs/vfs/tree/tree_sum.h"
@@ -174,38 +175,63 @@ void TreeCopies::Cancel() {
   }
 }
 
-Task<FsResult<CopyOutcome>> TreeCopies::Copy(InodeRef source, InodeRef directory, Bytes name,
-                                             bool is_snapshot) {
-  auto guard = co_await copying_.Lock();
+Task<Errno> TreeCopies::LeaveOut(InodeRef source, std::vector<Ino>* left_out, Watched* watched) {
   auto snapshots = co_await SnapshotsDirectory(false);
   if (!snapshots.ok() && snapshots.error() != Errno(ENOENT) &&
       snapshots.error() != Errno(ENOTDIR)) {
     co_return snapshots.error();
   }
-  CloneOptions options;
-  options.is_snapshot = is_snapshot;
-  options.policy = policy_;
-  Watched watched{.tops = {source}, .left_out = {}};
   if (snapshots.ok() && source == names_.Root()) {
     KVFS_CO_ASSIGN_OR_RETURN(const SnapshotEntries entries,
                              co_await ReadSnapshotEntries(client_, &names_, *snapshots));
     if (entries.others.empty()) {
-      options.left_out.push_back(snapshots->ino);
+      left_out->push_back(snapshots->ino);
     }
     for (const DirEntry& entry : entries.snapshots) {
-      options.left_out.push_back(entry.ref.ino);
+      left_out->push_back(entry.ref.ino);
     }
     // The new snapshot changes the directory itself.
-    watched.left_out.push_back(snapshots->ino);
-    watched.tops.insert(watched.tops.end(), entries.others.begin(), entries.others.end());
-  }
-  if (is_snapshot) {
-    KVFS_CO_ASSIGN_OR_RETURN(options.closes_top, co_await WouldExpose(&names_, source, directory));
+    watched->left_out.push_back(snapshots->ino);
+    watched->tops.insert(watched->tops.end(), entries.others.begin(), entries.others.end());
   }
   if (auto trash = co_await names_.Lookup(names_.Root(), Bytes(kTrashName)); trash.ok()) {
     KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Ino> kept, co_await TrashOfKvfs(&names_, trash->ref));
-    options.left_out.insert(options.left_out.end(), kept.begin(), kept.end());
-    watched.left_out.insert(watched.left_out.end(), kept.begin(), kept.end());
+    left_out->insert(left_out->end(), kept.begin(), kept.end());
+    watched->left_out.insert(watched->left_out.end(), kept.begin(), kept.end());
+  }
+  co_return Errno();
+}
+
+Task<FsResult<TreeCopies::Moment>> TreeCopies::TakeMoment(Bytes of) {
+  auto guard = co_await copying_.Lock();
+  KVFS_CO_ASSIGN_OR_RETURN(const InodeRef source, co_await FindPath(&names_, std::move(of)));
+  if (source.ino != source.home) {
+    co_return Errno(ENOTDIR);
+  }
+  Moment moment;
+  const std::function<Task<Errno>()> hold = [&]() -> Task<Errno> {
+    KVFS_CO_ASSIGN_OR_RETURN(moment.tag, co_await vfs_->history()->HoldPresent());
+    co_return Errno();
+  };
+  const Errno held = co_await vfs_->WhileStill(hold);
+  KVFS_CO_RETURN_IF_ERROR(held);
+  Watched watched;
+  const Errno found = co_await LeaveOut(source, &moment.left_out, &watched);
+  KVFS_CO_RETURN_IF_ERROR(found);
+  co_return moment;
+}
+
+Task<FsResult<CopyOutcome>> TreeCopies::Copy(InodeRef source, InodeRef directory, Bytes name,
+                                             bool is_snapshot) {
+  auto guard = co_await copying_.Lock();
+  CloneOptions options;
+  options.is_snapshot = is_snapshot;
+  options.policy = policy_;
+  Watched watched{.tops = {source}, .left_out = {}};
+  const Errno found = co_await LeaveOut(source, &options.left_out, &watched);
+  KVFS_CO_RETURN_IF_ERROR(found);
+  if (is_snapshot) {
+    KVFS_CO_ASSIGN_OR_RETURN(options.closes_top, co_await WouldExpose(&names_, source, directory));
   }
   const auto progress = std::make_shared<CloneProgress>();
   {

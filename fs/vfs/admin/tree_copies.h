@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "fs/meta/model/mount_policy.h"
+#include "fs/vfs/admin/still_tree.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/file/chunk_reader.h"
 #include "fs/vfs/file/conflict_content.h"
@@ -50,6 +51,14 @@ class TreeCopies {
   Task<FsResult<std::vector<SnapshotInfo>>> ListSnapshots();
   Task<Errno> RemoveSnapshot(Bytes name);
 
+  // A moment of history that serves as a snapshot, at no cost to other machines.
+  struct Moment {
+    int64_t tag = 0;            // 0 if this machine takes no moments
+    std::vector<Ino> left_out;  // the directories that a snapshot would omit
+  };
+  Task<FsResult<Moment>> TakeMoment(Bytes of);
+  StillTree Open(int64_t moment) { return {client_, env_, &chunks_, moment}; }
+
   // Of the copy that is being made; all zero: of none.
   CopyOutcome Progress();
   void Cancel();
@@ -61,6 +70,7 @@ class TreeCopies {
     std::vector<Ino> left_out;
   };
 
+  Task<Errno> LeaveOut(InodeRef source, std::vector<Ino>* left_out, Watched* watched);
   Task<FsResult<CopyOutcome>> Copy(InodeRef source, InodeRef directory, Bytes name,
                                    bool is_snapshot);
   Task<Errno> CopyMoment(CloneOptions options, const Watched* watched, InodeRef directory,

@@ -1,6 +1,7 @@
 #include "fs/vfs/file/chunk_reader.h"
 
 #include <deque>
+#include <unistd.h>
 
 namespace kvfs::fs {
 namespace {
@@ -141,6 +142,33 @@ Task<Result<std::vector<ChunkId>>> ChunkReader::FindChunks(const ChunkTree* tree
     const Status status = co_await Fetch(&nodes);
     if (!status.ok()) {
       co_return status;
+    }
+  }
+}
+
+Task<FsResult<uint64_t>> ChunkReader::Seek(const Content* content, uint64_t offset, int whence) {
+  if (offset >= content->size) {
+    co_return Errno(ENXIO);
+  }
+  if (!content->chunked) {
+    co_return whence == SEEK_DATA ? offset : content->size;
+  }
+  NodeSet nodes(geometry_.fan_out);
+  const uint64_t from = geometry_.ChunkOf(offset);
+  while (true) {
+    const auto found = whence == SEEK_DATA ? NextData(geometry_, content->tree, from, &nodes)
+                                           : NextHole(geometry_, content->tree, from, &nodes);
+    if (found) {
+      const uint64_t at =
+          *found == kNoChunk ? content->size : std::max(offset, geometry_.StartOf(*found));
+      if (whence == SEEK_DATA && at >= content->size) {
+        co_return Errno(ENXIO);
+      }
+      co_return std::min(at, content->size);
+    }
+    const Status fetched = co_await Fetch(&nodes);
+    if (!fetched.ok()) {
+      co_return ToErrno(fetched) == Errno(ENOENT) ? Errno(EIO) : ToErrno(fetched);
     }
   }
 }

@@ -9,8 +9,10 @@
 #include <optional>
 #include <vector>
 
+#include "fs/chunk/content.h"
 #include "fs/chunk/node_set.h"
 #include "fs/chunk/tree_walk.h"
+#include "fs/meta/model/types.h"
 #include "fs/vfs/file/chunk_cache.h"
 #include "kvcore/base/task.h"
 #include "kvcore/client/api/client.h"
@@ -50,6 +52,9 @@ class ChunkReader {
   // The names of chunks [first, first + count).
   Task<Result<std::vector<ChunkId>>> FindChunks(const ChunkTree* tree, uint64_t first,
                                                 uint64_t count);
+
+  // As lseek(2) with SEEK_DATA or SEEK_HOLE.
+  Task<FsResult<uint64_t>> Seek(const Content* content, uint64_t offset, int whence);
 
   void Remember(const ChunkId& id, ChunkCache::Entry bytes) {
     cache_.Insert(id, ChunkCache::kWhole, std::move(bytes));

@@ -177,6 +177,9 @@ class FileManager {
   virtual Task<bool> DiscardWrites(InodeRef ref) = 0;
   // For the resolver of conflicts.
   virtual ContentKeeper* contents() = 0;
+  // As contents()->Read(), of a version whose overlay blocks are in `items`, such as a moment.
+  virtual Task<FsResult<Bytes>> ReadVersion(client::Client* items, const FileBytes* file,
+                                            uint64_t begin, uint64_t end) = 0;
   // Runs the work index: orphans, dropped chunks, folds. Bounded work per call; true if more is
   // due. The other kinds of job go to `others` first, which returns whether any got on.
   using OtherJobs = std::function<Task<FsResult<bool>>(std::vector<client::WorkItem>)>;

@@ -78,6 +78,8 @@ class FileManagerImpl final : public FileManager {
   }
   Task<bool> DiscardWrites(InodeRef ref) override;
   ContentKeeper* contents() override { return &keeper_; }
+  Task<FsResult<Bytes>> ReadVersion(client::Client* items, const FileBytes* file, uint64_t begin,
+                                    uint64_t end) override;
   Task<FsResult<bool>> RunDueWork(OtherJobs others) override {
     return work_.Run(std::move(others));
   }

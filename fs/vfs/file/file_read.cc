@@ -207,37 +207,18 @@ Task<FsResult<uint64_t>> FileManagerImpl::Seek(InodeRef ref, uint64_t offset, in
 // REQUIRES: ops held, nothing buffered.
 Task<FsResult<uint64_t>> FileManagerImpl::SeekPublished(FileState* state, uint64_t offset,
                                                         int whence) {
-  const Geometry& geometry = chunks_.geometry();
   Snapshot snapshot;
   {
     std::lock_guard lock(state->mutex);
     snapshot = state->TakeSnapshot();
   }
-  const Content& content = *snapshot.content;
-  if (offset >= content.size) {
-    co_return Errno(ENXIO);
-  }
-  if (!content.chunked) {
-    co_return whence == SEEK_DATA ? offset : content.size;
-  }
-  NodeSet nodes(geometry.fan_out);
-  const uint64_t from = geometry.ChunkOf(offset);
-  while (true) {
-    const auto found = whence == SEEK_DATA ? NextData(geometry, content.tree, from, &nodes)
-                                           : NextHole(geometry, content.tree, from, &nodes);
-    if (found) {
-      const uint64_t at =
-          *found == kNoChunk ? content.size : std::max(offset, geometry.StartOf(*found));
-      if (whence == SEEK_DATA && at >= content.size) {
-        co_return Errno(ENXIO);
-      }
-      co_return std::min(at, content.size);
-    }
-    const Status fetched = co_await chunks_.Fetch(&nodes);
-    if (!fetched.ok()) {
-      co_return ToErrno(fetched) == Errno(ENOENT) ? Errno(EIO) : ToErrno(fetched);
-    }
-  }
+  co_return co_await chunks_.Seek(snapshot.content.get(), offset, whence);
+}
+
+Task<FsResult<Bytes>> FileManagerImpl::ReadVersion(client::Client* items, const FileBytes* file,
+                                                   uint64_t begin, uint64_t end) {
+  ConflictContent contents(items, &chunks_);
+  co_return co_await contents.Read(file, begin, end);
 }
 
 }  // namespace kvfs::fs

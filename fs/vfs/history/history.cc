@@ -341,6 +341,16 @@ Task<FsResult<int64_t>> History::MarkPresent() {
   co_return mark;
 }
 
+Task<FsResult<int64_t>> History::HoldPresent() {
+  if (!parts_.recorder->uses_moments() || parts_.client->local_replica() == nullptr) {
+    co_return int64_t{0};
+  }
+  pb::MomentRequest request;
+  request.set_hold(true);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto held, co_await AskMoments(parts_.client, 0, &request));
+  co_return held.view().tag();
+}
+
 Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
   const Errno published = co_await parts_.files->PublishAll();
   KVFS_CO_RETURN_IF_ERROR(published);

@@ -52,7 +52,7 @@ Task<FsResult<bool>> Restorer::Matches(const PastFile* past, const LoadedInode* 
 Task<FsResult<Bytes>> Restorer::Read(const PastFile* past, uint64_t begin, uint64_t end) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await cloner_.ReadFile(past->source.ref));
   const FileBytes file{items.inode.record, items.inline_content.value_or(Bytes())};
-  co_return co_await parts_->files->contents()->Read(&file, begin, end);
+  co_return co_await parts_->files->ReadVersion(past_, &file, begin, end);
 }
 
 Task<Errno> Restorer::Link(InodeRef file, InodeRef directory, Bytes name) {

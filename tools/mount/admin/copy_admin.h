@@ -17,6 +17,7 @@ class CopyAdmin final : public ops::AdminHandler {
   Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
   // Ends the copy that is being made.
   void Cancel() { copies_.Cancel(); }
+  fs::TreeCopies* copies() { return &copies_; }
 
  private:
   Task<ops::AdminResponse> Clone(admin::CloneRequest request);

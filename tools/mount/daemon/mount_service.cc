@@ -50,6 +50,7 @@
 #include "tools/mount/admin/history_admin.h"
 #include "tools/mount/admin/journal_admin.h"
 #include "tools/mount/admin/local_admin.h"
+#include "tools/mount/admin/still_tree_admin.h"
 #include "tools/mount/daemon/local_node.h"
 #include "tools/mount/daemon/mount_observation.h"
 #include "tools/mount/daemon/outage_probe.h"
@@ -226,6 +227,9 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
                                        ? std::string(LevelName(*options.levels.read))
                                        : "");
   shown.emplace_back("write_level", std::string(LevelName(options.levels.write)));
+  shown.emplace_back(
+      "without_quorum",
+      options.local_first || options.levels.continues_without_quorum ? "continue" : "refuse");
   shown.emplace_back("cto", options.is_close_to_open ? "true" : "false");
   shown.emplace_back("datacentre", options.levels.datacentre);
   shown.emplace_back("gc", std::to_string(options.gc_micros / 3'600'000'000) + " hours");
@@ -565,6 +569,8 @@ class MountServiceImpl final : public MountService {
     filesystem_admin_->RegisterWith(&admin_);
     copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_));
     copy_admin_->RegisterWith(&admin_);
+    admin_.Register(ops::AdminCommand::kStillTree,
+                    &still_tree_admin_.emplace(copy_admin_->copies(), options_.fuse.ids));
     const HistoryAdmin::Parts history{
         .history = vfs_->history(),
         .client = store_client(),
@@ -792,6 +798,7 @@ class MountServiceImpl final : public MountService {
   std::optional<CacheAdmin> cache_admin_;
   std::optional<LocalAdmin> local_admin_;
   std::optional<CopyAdmin> copy_admin_;
+  std::optional<StillTreeAdmin> still_tree_admin_;
   std::optional<HistoryAdmin> history_admin_;
   std::optional<MountObservation> observation_;
   std::optional<ProcessAdmin> process_admin_;

@@ -12,6 +12,7 @@
 #include "tools/admin/commands/common/standard_error.h"
 #include "tools/admin/commands/files/copy_commands.h"
 #include "tools/admin/commands/files/local_commands.h"
+#include "tools/admin/commands/files/mount_source.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -52,6 +53,7 @@ class Progress {
                ProgressText(done, whole, bytes, took.count()));
   }
   void Clear() { line_.Clear(); }
+  bool is_watched() const { return line_.is_watched(); }
   const std::atomic<bool>* is_cancelled() const { return &is_cancelled_; }
 
  private:
@@ -60,50 +62,6 @@ class Progress {
   const steady_clock::time_point begin_ = steady_clock::now();
   steady_clock::time_point next_ = begin_;
   std::atomic<bool> is_cancelled_{false};
-};
-
-// A snapshot for as long as it is read.
-class PassingSnapshot {
- public:
-  static Result<std::unique_ptr<PassingSnapshot>> Take(const std::string& data,
-                                                       const std::string& path) {
-    std::unique_ptr<PassingSnapshot> snapshot(new PassingSnapshot(data));
-    ops::AdminRequest request;
-    request.mutable_snapshots()->set_action(admin::SnapshotsRequest::TAKE);
-    request.mutable_snapshots()->set_of(PathInMount(path));
-    request.mutable_snapshots()->set_name(snapshot->name_);
-    KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data, request));
-    snapshot->is_torn_ = response.snapshots().copied().is_torn();
-    snapshot->bytes_ = response.snapshots().copied().bytes();
-    snapshot->is_there_ = true;
-    return snapshot;
-  }
-  ~PassingSnapshot() {
-    if (is_there_) {
-      (void)Remove();
-    }
-  }
-  Status Remove() {
-    is_there_ = false;
-    ops::AdminRequest request;
-    request.mutable_snapshots()->set_action(admin::SnapshotsRequest::REMOVE);
-    request.mutable_snapshots()->set_name(name_);
-    return Ask(data_, request).status();
-  }
-  const std::string& name() const { return name_; }
-  bool is_torn() const { return is_torn_; }
-  uint64_t bytes() const { return bytes_; }
-
- private:
-  explicit PassingSnapshot(std::string data)
-      : data_(std::move(data)),
-        name_("backup-" + TimeName(std::time(nullptr)) + "-" + std::to_string(getpid())) {}
-
-  const std::string data_;
-  const std::string name_;
-  bool is_there_ = false;
-  bool is_torn_ = false;
-  uint64_t bytes_ = 0;  // of content
 };
 
 Result<backup::Header> HeaderOf(const Repository& repository, const std::string& name) {
@@ -147,23 +105,26 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
   Progress progress;
   KVFS_ASSIGN_OR_RETURN(const auto repository, Repository::Open(target, /*write=*/true));
   const uint64_t local_names = WarnOfLocalNames("kvfs-admin backup", path);
-  KVFS_ASSIGN_OR_RETURN(const auto snapshot, PassingSnapshot::Take(data, path));
+  KVFS_ASSIGN_OR_RETURN(const auto source, MountSource::Hold(data, path));
+  uint64_t whole_bytes = 0;
+  if (progress.is_watched()) {
+    KVFS_ASSIGN_OR_RETURN(whole_bytes, source->Measure());
+  }
   SaveRequest request;
-  request.directory = mountpoint + "/.snapshots/" + snapshot->name();
+  request.source = source.get();
   request.shown_as = path;
   request.taken_seconds = std::time(nullptr);
   request.name = backup.name.empty() ? TimeName(request.taken_seconds) : backup.name;
   request.is_cancelled = progress.is_cancelled();
   request.progress = [&](const SaveCounts& counts) {
     if (progress.IsDue()) {
-      progress.Show(counts.entries, "file", counts.bytes, counts.bytes, snapshot->bytes());
+      progress.Show(counts.entries, "file", counts.bytes, counts.bytes, whole_bytes);
     }
   };
   KVFS_ASSIGN_OR_RETURN(const SaveCounts counts, Save(request, repository.get()));
-  const Status removed = snapshot->Remove();
+  const Status removed = source->Release();
   if (!removed.ok()) {
-    PrintToStderr("kvfs-admin backup: cannot remove the temporary snapshot: " + removed.message() +
-                  "; run `kvfs snapshot --remove " + mountpoint + " " + snapshot->name() + "`");
+    PrintToStderr("kvfs-admin backup: " + removed.message());
   }
   if (flags.json) {
     PrintJson({{"name", request.name},
@@ -174,17 +135,17 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"new_chunks", counts.new_chunks},
                {"new_bytes", counts.new_bytes},
                {"omitted_local_names", local_names},
-               {"is_torn", snapshot->is_torn()}});
+               {"is_torn", source->is_torn()}});
   } else {
     PrintLine(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
               "; " + FormatSize(counts.new_bytes) + " of it new");
   }
-  if (snapshot->is_torn()) {
+  if (source->is_torn()) {
     PrintToStderr(
         "kvfs-admin backup: warning: other mounts changed the tree during the snapshot; each file "
         "is complete, but the files may be from different points in time");
   }
-  return snapshot->is_torn() || !removed.ok() ? kExitProblems : kExitOk;
+  return source->is_torn() || !removed.ok() ? kExitProblems : kExitOk;
 }
 
 Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {

@@ -1,0 +1,173 @@
+#include "tools/admin/commands/files/mount_source.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+#include <utility>
+
+#include "tools/admin/commands/files/copy_commands.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/backup/frames.h"
+#include "tools/common/os/paths.h"
+
+namespace kvfs::tools {
+namespace {
+
+using admin::StillTreeRequest;
+
+Result<Source::File> ParseSourceFile(const admin::StillTreeResponse::Entry& listed) {
+  Source::File file{.ino = listed.ino(), .home = listed.home(), .links = listed.links()};
+  if (!file.entry.ParseFromString(listed.entry())) {
+    return Status::IoError("the daemon sent a malformed entry");
+  }
+  if (geteuid() != 0) {  // the kernel shows these to root alone
+    auto& xattrs = *file.entry.mutable_xattrs();
+    const auto is_trusted = [](const backup::Xattr& one) {
+      return one.name().starts_with("trusted.");
+    };
+    xattrs.erase(std::remove_if(xattrs.begin(), xattrs.end(), is_trusted), xattrs.end());
+  }
+  return file;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<MountSource>> MountSource::Hold(const std::string& data,
+                                                       const std::string& path) {
+  std::unique_ptr<MountSource> source(new MountSource(data, path));
+  StillTreeRequest question;
+  question.set_action(StillTreeRequest::TAKE_MOMENT);
+  question.set_path(PathInMount(path));
+  KVFS_ASSIGN_OR_RETURN(const auto held, source->AskAbout({}, question));
+  source->moment_ = held.moment();
+  source->left_out_.insert(held.left_out().begin(), held.left_out().end());
+  if (held.moment() == 0) {
+    KVFS_RETURN_IF_ERROR(source->TakeSnapshot());
+  }
+  return source;
+}
+
+MountSource::~MountSource() {
+  (void)Release();  // the error that has ended the backup is the one to report
+}
+
+Status MountSource::TakeSnapshot() {
+  const std::string name =
+      "backup-" + TimeName(std::time(nullptr)) + "-" + std::to_string(getpid());
+  ops::AdminRequest request;
+  request.mutable_snapshots()->set_action(admin::SnapshotsRequest::TAKE);
+  request.mutable_snapshots()->set_of(PathInMount(path_));
+  request.mutable_snapshots()->set_name(name);
+  KVFS_ASSIGN_OR_RETURN(const auto response, Ask(data_, request));
+  is_torn_ = response.snapshots().copied().is_torn();
+  snapshot_ = name;
+  top_ = MountPointOf(path_) + "/.snapshots/" + name;
+  return Status::Ok();
+}
+
+Status MountSource::Release() {
+  const std::string name = std::exchange(snapshot_, {});
+  if (name.empty()) {
+    return Status::Ok();
+  }
+  ops::AdminRequest request;
+  request.mutable_snapshots()->set_action(admin::SnapshotsRequest::REMOVE);
+  request.mutable_snapshots()->set_name(name);
+  const Status removed = Ask(data_, request).status();
+  if (removed.ok()) {
+    return Status::Ok();
+  }
+  return {removed.code(), "cannot remove the temporary snapshot: " + removed.message() +
+                              "; run `kvfs snapshot --remove " + MountPointOf(path_) + " " + name +
+                              "`"};
+}
+
+Result<admin::StillTreeResponse> MountSource::AskAbout(const File& file,
+                                                       StillTreeRequest question) {
+  question.set_moment(moment_);
+  question.set_ino(file.ino);
+  question.set_home(file.home);
+  ops::AdminRequest request;
+  *request.mutable_still_tree() = std::move(question);
+  Result<ops::AdminResponse> response = Ask(data_, request);
+  if (!response.ok()) {
+    return response.error().Annotate("cannot read " + path_ + file.path);
+  }
+  return std::move(*response->mutable_still_tree());
+}
+
+// The daemon reads everything, but a backup must not give a user the files of another.
+Status MountSource::CheckAccess(const File& file) const {
+  if (geteuid() == 0 || geteuid() == file.entry.uid()) {
+    return Status::Ok();
+  }
+  const int needed = S_ISDIR(file.entry.mode()) ? R_OK | X_OK : R_OK;
+  if (faccessat(AT_FDCWD, (top_ + file.path).c_str(), needed, AT_EACCESS) != 0) {
+    return ErrnoStatus("cannot read " + path_ + file.path, errno);
+  }
+  return Status::Ok();
+}
+
+Result<Source::File> MountSource::Top() {
+  StillTreeRequest question;
+  question.set_action(StillTreeRequest::FIND);
+  question.set_path(PathInMount(top_));
+  KVFS_ASSIGN_OR_RETURN(const auto found, AskAbout({}, question));
+  if (found.entries_size() != 1) {
+    return Status::IoError("the daemon sent no entry for " + path_);
+  }
+  return ParseSourceFile(found.entries(0));
+}
+
+Result<std::vector<Source::File>> MountSource::List(const File& directory) {
+  KVFS_RETURN_IF_ERROR(CheckAccess(directory));
+  std::vector<File> files;
+  StillTreeRequest question;
+  question.set_action(StillTreeRequest::LIST);
+  for (bool is_more = true; is_more;) {
+    KVFS_ASSIGN_OR_RETURN(const auto page, AskAbout(directory, question));
+    for (const admin::StillTreeResponse::Entry& listed : page.entries()) {
+      KVFS_ASSIGN_OR_RETURN(File file, ParseSourceFile(listed));
+      file.path = directory.path + "/" + file.entry.name();
+      if (!left_out_.contains(file.ino)) {
+        files.push_back(std::move(file));
+      }
+    }
+    question.set_offset(page.offset());
+    is_more = page.has_offset();
+  }
+  return files;
+}
+
+Result<Source::Piece> MountSource::Read(const File& file, uint64_t offset) {
+  KVFS_RETURN_IF_ERROR(CheckAccess(file));
+  StillTreeRequest question;
+  question.set_action(StillTreeRequest::READ);
+  question.set_offset(offset);
+  question.set_alignment(kBackupChunkBytes);
+  KVFS_ASSIGN_OR_RETURN(auto piece, AskAbout(file, question));
+  return Piece{.offset = piece.offset(), .bytes = std::move(*piece.mutable_data())};
+}
+
+Result<uint64_t> MountSource::Measure() {
+  uint64_t bytes = 0;
+  std::vector<File> directories(1);
+  KVFS_ASSIGN_OR_RETURN(directories[0], Top());
+  while (!directories.empty()) {
+    KVFS_ASSIGN_OR_RETURN(std::vector<File> files, List(directories.back()));
+    directories.pop_back();
+    for (File& file : files) {
+      bytes += file.entry.size();
+      if (S_ISDIR(file.entry.mode())) {
+        directories.push_back(std::move(file));
+      }
+    }
+  }
+  return bytes;
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,52 @@
+// MountSource: a directory of a mounted filesystem, held still for a backup and read through the
+// daemon. It is a moment of this machine's history. Where there is none, as on a server cluster, it
+// is a snapshot for as long as it is read.
+#pragma once
+
+#include <memory>
+#include <set>
+#include <string>
+
+#include "kvcore/proto/admin.pb.h"
+#include "tools/backup/source.h"
+
+namespace kvfs::tools {
+
+class MountSource final : public Source {
+ public:
+  // `path` is absolute, and lies in the mount of the data directory `data`.
+  static Result<std::unique_ptr<MountSource>> Hold(const std::string& data,
+                                                   const std::string& path);
+  MountSource(const MountSource&) = delete;
+  MountSource& operator=(const MountSource&) = delete;
+  ~MountSource() override;
+
+  Result<File> Top() override;
+  Result<std::vector<File>> List(const File& directory) override;
+  Result<Piece> Read(const File& file, uint64_t offset) override;
+
+  // Walks the tree, and returns the size of its content.
+  Result<uint64_t> Measure();
+  // Removes the snapshot, if there is one.
+  Status Release();
+  // Whether other mounts have changed the tree while the snapshot was taken.
+  bool is_torn() const { return is_torn_; }
+
+ private:
+  MountSource(std::string data, std::string path)
+      : data_(std::move(data)), path_(std::move(path)), top_(path_) {}
+
+  Status TakeSnapshot();
+  Result<admin::StillTreeResponse> AskAbout(const File& file, admin::StillTreeRequest question);
+  Status CheckAccess(const File& file) const;
+
+  const std::string data_;
+  const std::string path_;
+  std::string top_;  // `path_`, or the snapshot
+  int64_t moment_ = 0;
+  std::set<uint64_t> left_out_;
+  std::string snapshot_;  // its name, while it exists
+  bool is_torn_ = false;
+};
+
+}  // namespace kvfs::tools
