@@ -87,6 +87,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
                 .clock = parts_.clock,
                 .scheduler = parts_.scheduler}),
       keys_({.available = options.available,
+             .refuses_changes = options.refuses_changes,
              .is_beside_journal = options.is_beside_journal,
              .read_level = options.read_level.value_or(Level::kQuorum),
              .write_level = options.write_level,
@@ -116,6 +117,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
                .watcher = &watcher_,
                .clock = parts_.clock}),
       tree_({.available = options.available,
+             .refuses_changes = options.refuses_changes,
              .write_level = options.write_level,
              .timeout_micros = options.timeout_micros},
             {.peers = &peers_, .ops = &ops_, .clock = parts_.clock, .scheduler = parts_.scheduler}),
@@ -174,6 +176,7 @@ void ClusterClient::SetChangeListener(ChangeListener listener) {
 }
 
 Task<void> ClusterClient::Close() {
+  co_await refusals_.Close();
   co_await ids_.Close();
   co_await tree_.Close();
   co_await committer_.Close();

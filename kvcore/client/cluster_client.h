@@ -27,6 +27,7 @@
 #include "kvcore/client/session/branched_pks.h"
 #include "kvcore/client/session/near_writes.h"
 #include "kvcore/client/session/op_tracker.h"
+#include "kvcore/client/session/refusal_report.h"
 #include "kvcore/client/session/single_key_client.h"
 #include "kvcore/client/tree_client.h"
 #include "kvcore/env/clock.h"
@@ -51,6 +52,8 @@ struct ClusterClientOptions {
   // Goes on where no majority answers, with what a home can do alone: what was done so is merged
   // later. False: kUnavailable then.
   bool available = true;
+  // Of an available client: reads and chunks go on without a majority, but transactions fail.
+  bool refuses_changes = false;
   // The client serves a local-first mount, which reads its own replica and journal. So reads do not
   // merge journals and fail as soon as no majority answers, and the cache is not what the mount
   // saw.
@@ -171,6 +174,7 @@ class ClusterClient final : public Client {
                                                          ItemReader::Source source);
   Task<Result<ScanPage>> ScanFrom(Bytes pk, Bytes begin, Bytes end, uint32_t limit,
                                   ItemReader::Source source);
+  Task<CommitResult> SubmitToTrunkOrTree(const Commit* commit);
   Task<CommitResult> SubmitToTrunk(Commit commit);
   env::Deadline Deadline() const { return keys_.DeadlineIn(options_.timeout_micros); }
 
@@ -202,6 +206,7 @@ class ClusterClient final : public Client {
   ItemReader reader_;
   TreeClient tree_;
   IdAllocator ids_;
+  RefusalReport refusals_{&coordinator_, parts_.clock, parts_.scheduler, options_.jobs};
 };
 
 }  // namespace kvfs::client

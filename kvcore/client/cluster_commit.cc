@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "kvcore/client/cluster_client.h"
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/transaction.h"
@@ -36,17 +37,29 @@ Status CheckTxns(const std::vector<Txn>& txns) {
 }  // namespace
 
 Task<CommitResult> ClusterClient::Submit(Commit commit) {
-  const Bytes pk = commit.txns.empty() ? Bytes() : commit.txns[0].pk;
+  CommitResult result = co_await SubmitToTrunkOrTree(&commit);
+  if (options_.refuses_changes && !commit.needs_majority && env::IsUnanswered(result.status)) {
+    std::vector<Bytes> pks;
+    for (const Txn& txn : commit.txns) {
+      pks.push_back(IsInTree(txn.pk) ? Bytes(replication::kClusterPk) : txn.pk);  // it has the same majority
+    }
+    refusals_.Note(std::move(pks));
+  }
+  co_return result;
+}
+
+Task<CommitResult> ClusterClient::SubmitToTrunkOrTree(const Commit* commit) {
+  const Bytes pk = commit->txns.empty() ? Bytes() : commit->txns[0].pk;
   if (!IsInTree(pk)) {
-    CommitResult result = co_await SubmitToTrunk(commit);
+    CommitResult result = co_await SubmitToTrunk(*commit);
     if (result.status.code() != Code::kInvalidArgument || !IsInTree(pk)) {
       co_return result;
     }
   }
-  for (const Txn& txn : commit.txns) {
+  for (const Txn& txn : commit->txns) {
     watcher_.Used(txn.pk);
   }
-  co_return co_await tree_.Submit(&commit);
+  co_return co_await tree_.Submit(commit);
 }
 
 Task<CommitResult> ClusterClient::SubmitToTrunk(Commit commit) {
@@ -131,7 +144,7 @@ Task<CommitResult> ClusterClient::SubmitToMajority(Commit commit, env::Deadline 
   bool chunks_degraded = false;
   if (!commit.chunks.empty()) {
     const auto put = co_await chunks_.Put(commit.chunks, put_stamp, deadline.end(),
-                                          keys_.AllowsDegradedWrites());
+                                          keys_.AllowsDegradedChunks());
     if (!put.ok()) {
       co_return Failed(put.status());
     }

@@ -38,7 +38,7 @@ Task<Status> ClusterClient::Sync() {
   if (last.ok()) {
     co_return last;
   }
-  if (keys_.AllowsDegradedWrites() && !synced.empty()) {
+  if (keys_.AllowsDegradedChunks() && !synced.empty()) {
     // What was taken in without a majority is where it was taken in. What the others have comes to
     // their disks when they are there again, or a moment after it was written.
     co_return Status::Ok();

@@ -141,7 +141,14 @@ Task<Result<InodeBlock>> IdAllocator::FetchBlockOrUseReserve() {
     }
     co_return DrawBlock(kInodesFromReserve);
   }
-  co_return co_await FetchBlock(options_.inode_block, options_.timeout_micros);
+  if (!options_.realm.is_everything()) {  // it may use only its own range
+    co_return co_await FetchBlock(options_.inode_block, options_.timeout_micros);
+  }
+  auto fresh = co_await FetchBlock(options_.inode_block, kBackgroundFetchMicros);
+  if (fresh.ok() || !env::IsUnanswered(fresh.status())) {
+    co_return fresh;
+  }
+  co_return DrawBlock(kInodesFromReserve);
 }
 
 // Two such blocks overlap more rarely than those of a counter or reserve that was rolled back.

@@ -4,8 +4,8 @@
 // out the same numbers.
 //
 // Inode numbers are taken in blocks, so most allocations send no message. The next block is fetched
-// in the background. A client with an InodeReserve falls back on it when no majority answers,
-// and on a random block when that is empty.
+// in the background. When no majority answers, a client falls back on its InodeReserve, and on a
+// random block if that is empty or absent. A client of a realm can do neither.
 //
 // Borrows its parts. Thread-safe. Errors: kUnavailable or kOutcomeUnknown without a majority,
 // kNoSpace when a counter is exhausted, kCorruption when it is malformed.

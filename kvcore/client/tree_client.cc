@@ -296,10 +296,10 @@ Task<Result<pb::TreeCommitReply>> TreeClient::Send(pb::TreeCommitRequest request
   request.set_sync(commit->sync);
   request.set_may_use_reserve(commit->may_use_reserve);
   has_committed_ = true;
-  const Demand demand{
-      .level = std::max(options_.write_level, Level::kQuorum),
-      .may_degrade = options_.available && !commit->needs_majority && !IsWide(options_.write_level),
-      .timeout_micros = options_.timeout_micros};
+  const Demand demand{.level = std::max(options_.write_level, Level::kQuorum),
+                      .may_degrade = options_.available && !options_.refuses_changes &&
+                                     !commit->needs_majority && !IsWide(options_.write_level),
+                      .timeout_micros = options_.timeout_micros};
   auto reply = co_await Ask<pb::TreeCommitReply>(Method::kTreeCommit, std::move(request), demand);
   parts_.ops->Finish(op.sequence);
   co_return reply;

@@ -25,6 +25,7 @@ class TreeClient {
   // See the fields of the same names in ClusterClientOptions.
   struct Options {
     bool available = true;
+    bool refuses_changes = false;
     replication::Level write_level = replication::Level::kQuorum;
     int64_t timeout_micros = 0;
   };

@@ -92,6 +92,10 @@ def make_repository(base, source):
     return repository
 
 
+# For the tests of writes on both sides of a network partition, and of their merge.
+CONTINUE = ("-o", "without_quorum=continue")
+
+
 class Cluster:
     """Nodes 1..n of a cluster of its own, on loopback or each on its machine of a Network."""
 

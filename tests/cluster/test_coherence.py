@@ -505,7 +505,8 @@ class Partition(unittest.TestCase):
         self.cluster = Cluster(3, network=self.network)
         self.addCleanup(self.cluster.close)
         self.cluster.start_all().wait_until_all_count()
-        self.a, self.b = (self.cluster.mount(f"m{m}", machine=m).path for m in (1, 2))
+        self.a, self.b = (self.cluster.mount(f"m{m}", machine=m, options=cluster_harness.CONTINUE).path
+                          for m in (1, 2))
 
     def test_appended_lines_of_both_sides_are_joined(self):
         self.append_on_both_sides(b"\n", versions=1)

@@ -25,6 +25,8 @@ class Machines:
                        for i in range(count)]
 
     def start(self, machine, *options):
+        if not any("local_first" in option for option in options):  # the machines work while others are off
+            options += cluster_harness.CONTINUE
         return self.mounts[machine - 1].start("--listen", self.addresses[machine - 1], "--cluster",
                                               self.name, *self.options, *options)
 

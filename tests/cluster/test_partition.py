@@ -11,7 +11,7 @@ import unittest
 import cluster_harness  # noqa: F401
 import harness
 import network
-from cluster_harness import Cluster, binary, run, wait_for
+from cluster_harness import CONTINUE, Cluster, binary, run, wait_for
 
 SECONDS = 60 if harness.LONG else 30  # that the network is broken
 HEAL_SECONDS = 60                     # until both sides show the same, and all of it
@@ -135,8 +135,8 @@ class Sides(unittest.TestCase):
         self.addCleanup(self.cluster.close)
         self.cluster.start_all()
         self.cluster.wait_until_all_count()
-        self.left = self.cluster.mount("left", machine=self.mounted[0])
-        self.right = self.cluster.mount("right", machine=self.mounted[1])
+        self.left = self.cluster.mount("left", machine=self.mounted[0], options=CONTINUE)
+        self.right = self.cluster.mount("right", machine=self.mounted[1], options=CONTINUE)
         for name in ("sides", "moved", "shared"):
             os.mkdir(os.path.join(self.left.path, name))
         for number in range(OLD_FILES):
@@ -507,7 +507,7 @@ class Fallbacks(Sides):
 
         root = admin("explain", self.left.path)["partition"]
         node = json.loads(self.cluster.admin(1, "ring", "--json"))["partitions"][root][0]
-        lone = self.cluster.mount("lone", machine=node)
+        lone = self.cluster.mount("lone", machine=node, options=CONTINUE)
         put("large", b"")
         self.cluster.admin(1, "wait-converged", "--timeout", "60")
         self.network.partition([node], [other for other in range(1, 6) if other != node])

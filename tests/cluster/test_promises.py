@@ -397,8 +397,8 @@ class Partition(unittest.TestCase):
         cluster = Cluster(3, network=machines)
         self.addCleanup(harness.tear_down, cluster.base)
         cluster.start_all().wait_until_all_count()
-        mounts = {"left": cluster.mount("left", machine=1),
-                  "right": cluster.mount("right", machine=2)}
+        mounts = {"left": cluster.mount("left", machine=1, options=cluster_harness.CONTINUE),
+                  "right": cluster.mount("right", machine=2, options=cluster_harness.CONTINUE)}
         sides = {side: mount.path for side, mount in mounts.items()}
         write(f"{sides['left']}/log", "before\n")
         cluster.admin(1, "wait-converged", "--timeout", "60")

@@ -23,6 +23,7 @@ import time
 
 import fixtures
 import harness
+from cluster_harness import CONTINUE
 from harness import wait_for
 from record_release import diverge, journal_of, put, record_joined, record_standalone, save, wait_until_apart
 
@@ -39,14 +40,15 @@ def record_journals():
 def record_branch_log():
     with fixtures.machines(3) as cluster:
         cluster.start_all().wait_until_all_count()
-        left = cluster.mount("left", options=("-o", "trash=7"))
+        left = cluster.mount("left", options=("-o", "trash=7", *CONTINUE))
 
         def write_large_directory():
             os.mkdir(os.path.join(left.path, "large"))
             for number in range(fixtures.LARGE_BRANCH_FILES):
                 put(os.path.join(left.path, "large", str(number)), f"{number:4096}".encode())
 
-        state = diverge(cluster, left, cluster.mount("right", machine=2), write_large_directory)
+        state = diverge(cluster, left, cluster.mount("right", machine=2, options=CONTINUE),
+                        write_large_directory)
         for node in cluster.addresses:
             cluster.stop(node)
         save(fixtures.FORMAT_3, "branch_log", cluster.base, ["node1", "node2", "node3"], state)
@@ -58,8 +60,8 @@ def record_positions():
         for node in cluster.addresses:
             cluster.stop(node)
             cluster.start(node).wait_until_all_count()
-        left = cluster.mount("left", options=("-o", "trash=7"))
-        state = diverge(cluster, left, cluster.mount("right", machine=2))
+        left = cluster.mount("left", options=("-o", "trash=7", *CONTINUE))
+        state = diverge(cluster, left, cluster.mount("right", machine=2, options=CONTINUE))
         for node in cluster.addresses:
             cluster.stop(node)
         save(fixtures.FORMAT_3, "positions", cluster.base, ["node1", "node2", "node3"], state)

@@ -93,6 +93,7 @@ class ClusterStoreImpl final : public ClusterStore {
     client::ClusterClientOptions options;
     options.read_level = levels_.read;
     options.write_level = levels_.write;
+    options.refuses_changes = !levels_.continues_without_quorum;
     options.recent = cache_;
     options.jobs = jobs_;
     options.branched.directory = data_directory_;

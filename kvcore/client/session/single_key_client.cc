@@ -108,6 +108,7 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
   replication::Without fallback;
   fallback.available = AllowsDegradedWrites() && !txn.needs_majority;
   fallback.gives_up = txn.needs_majority;
+  fallback.refuses = options_.refuses_changes;
   fallback.skip_asserts = skip == SkipIntentCheck::kAlways ? 1 : 0;
   fallback.skip_asserts_when_blocked = skip != SkipIntentCheck::kNever ? 1 : 0;
   fallback.router = &route;

@@ -37,6 +37,7 @@ class SingleKeyClient {
   // See the fields of the same names in ClusterClientOptions.
   struct Options {
     bool available = true;
+    bool refuses_changes = false;
     bool is_beside_journal = false;
     replication::Level read_level = replication::Level::kQuorum;
     replication::Level write_level = replication::Level::kQuorum;
@@ -85,8 +86,10 @@ class SingleKeyClient {
   // Discards the cached items of `pk`, which a write with an unknown outcome may have changed.
   void Invalidate(const Bytes& pk) { parts_.cache->Drop(pk); }
 
-  // Whether a write may be accepted without a majority.
-  bool AllowsDegradedWrites() const { return options_.available && !IsWide(options_.write_level); }
+  // Whether a chunk, which cannot conflict, may be accepted without a majority.
+  bool AllowsDegradedChunks() const { return options_.available && !IsWide(options_.write_level); }
+  // Whether a transaction may.
+  bool AllowsDegradedWrites() const { return AllowsDegradedChunks() && !options_.refuses_changes; }
   struct FollowUp : replication::FollowUp {
     ItemCache::Ticket ticket;  // from before it was sent
   };

@@ -68,8 +68,8 @@ Coordinator::Coordinator(const CoordinatorOptions& options, const Placement* pla
 
 Task<Result<Bytes>> Coordinator::Await(Task<Result<Bytes>> answer, const Bytes& pk,
                                        const Without& without) {
-  const bool may_use_branch = without.available && !without.gives_up;
-  return may_use_branch ? stalls_.Watch(std::move(answer), pk) : std::move(answer);
+  const bool acts_on_cut = (without.available || without.refuses) && !without.gives_up;
+  return acts_on_cut ? stalls_.Watch(std::move(answer), pk) : std::move(answer);
 }
 
 bool Coordinator::IsRefusedForGood(const Status& status, int64_t began) const {
@@ -130,6 +130,10 @@ struct Coordinator::Submission {
   ReplicaRound round{};
 };
 
+bool Coordinator::HasWaitedForMajority(const Submission& call) const {
+  return call.without.refuses && clock_->MonotonicMicros() - call.began >= options_.strong_micros;
+}
+
 Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, bool sync,
                                        env::Deadline deadline, uint64_t settled, Without without,
                                        FollowUp* follow_up) {
@@ -174,7 +178,8 @@ Task<bool> Coordinator::SubmitToHolder(Submission* call) {
       call->progress.Fail(holder.ok() ? NotMerged(*holder) : holder.status());
     }
     if (call->deadline.MicrosLeft() <= options_.retry_micros || call->without.gives_up ||
-        IsRefusedForGood(call->progress.status(), call->began)) {
+        IsRefusedForGood(call->progress.status(), call->began) ||
+        (holder.ok() && HasWaitedForMajority(*call))) {
       co_return false;
     }
     co_await env::SleepFor(scheduler_, options_.retry_micros);
@@ -224,7 +229,7 @@ Task<bool> Coordinator::SubmitToNext(Submission* call, uint32_t partition, Follo
   if (answer.ok() && !progress.needs_merge()) {
     round.StayIfContended();
   }
-  if (call->without.available && round.should_probe()) {
+  if ((call->without.available || call->without.refuses) && round.should_probe()) {
     std::vector<env::NodeId> others = placement_->HomesOf(partition);
     std::erase(others, replica);
     const auto unreachable = co_await FindUnreachable(peers_, std::move(others), call->txn.pk);
@@ -249,6 +254,9 @@ Task<bool> Coordinator::ConcludeRound(Submission* call, uint32_t partition) {
   const bool is_too_soon = call->progress.may_have_happened() &&
                            clock_->MonotonicMicros() - call->began < kProbeTimeoutMicros;
   if (call->round.is_cut_off() && call->without.gives_up && !is_too_soon) {
+    co_return false;
+  }
+  if (call->round.is_cut_off() && HasWaitedForMajority(*call)) {
     co_return false;
   }
   if (call->round.is_cut_off() && call->without.available) {

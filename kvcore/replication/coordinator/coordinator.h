@@ -52,6 +52,7 @@ struct FollowUp {
 struct Without {
   bool available = false;     // have it done by a home that reaches no majority
   bool gives_up = false;      // else: as soon as all that answer say so, not at the time-out
+  bool refuses = false;       // else: once they have said so for as long as for a strong key
   uint32_t skip_asserts = 0;  // so many of the first need not hold then
   // The same once a replica has refused a retry for CoordinatorOptions::blocked_micros. Such a
   // refusal is not final, so the client cannot clear the obstacle and start a new operation.
@@ -154,6 +155,7 @@ class Coordinator {
 
   // Whether a strong key has lacked its majority for long enough.
   bool IsRefusedForGood(const Status& status, int64_t began) const;
+  bool HasWaitedForMajority(const Submission& call) const;
   // `heard`: when a replica of the partition last answered, or the request began.
   Task<bool> IsOutOfReach(uint32_t partition, int64_t heard);
   Task<Result<pb::MergeReply>> MergeAt(env::NodeId home, Bytes pk, int64_t timeout_micros,

@@ -206,6 +206,10 @@ OptionGroup ClusterWords(MountOptions* o) {
           {"write_level", "LEVEL", SetParsed(&o->levels.write, replication::ParseLevel),
            "Consistency level of a quorum mount: one, local-quorum, quorum, each-quorum or all "
            "(default: quorum)"},
+          {"without_quorum", "refuse|continue",
+           SetChoice(&o->levels.continues_without_quorum, "refuse", "continue"),
+           "Whether a quorum mount changes a directory whose majority it cannot reach; continue "
+           "can cause conflicts (default: refuse)"},
           {"datacentre", "NAME", SetText(&o->levels.datacentre), "Datacentre of this machine"},
           {"lock_lease", "S", SetParsed(&o->lock_lease_micros, ParseLease),
            "Seconds for which locks outlive a killed mount (default: 15)"},

@@ -182,9 +182,11 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
       warnings.push_back("the option " + name + "= has no effect on a " + kind + " mount");
     }
   };
-  for (const char* name : {"lock_lease", "gc", "write_level"}) {
+  for (const char* name : {"lock_lease", "gc", "write_level", "without_quorum"}) {
     warn_if(!options.is_shared(), name, "standalone");
   }
+  warn_if(options.local_first && !options.levels.continues_without_quorum, "without_quorum",
+          "local-first");
   warn_if(options.read_only && options.is_shared(), "gc", "read-only");
   warn_if(!options.local_first, "nofetch", options.is_shared() ? "quorum" : "standalone");
   warn_if(options.read_only, "trash", "read-only");
