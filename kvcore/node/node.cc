@@ -37,6 +37,7 @@ engine::Options EngineOptions(const NodeOptions& options) {
   engine.reserve_bytes = options.reserve_bytes;
   engine.holds_reserve = options.holds_reserve;
   engine.background_sync_micros = options.background_sync_micros;
+  engine.quiet_sync_micros = options.quiet_sync_micros;
   engine.read_only = options.read_only;
   engine.holder = options.holder;
   engine.encryption_key = options.encryption_key;
@@ -126,8 +127,7 @@ Task<Status> Node::Checkpoint(std::string directory) {
   co_return copied;
 }
 
-Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs,
-                          uint64_t max_bytes) {
+Status Node::StartHistory(const client::TreeRules& rules, env::JobBoard* jobs, uint64_t max_bytes) {
   store_.ReportDamageTo(jobs);
   history_ = rules.NewHistory(
       {.store = &store_,

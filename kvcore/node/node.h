@@ -16,6 +16,10 @@
 
 namespace kvfs::node {
 
+// For a daemon's store. Linux does not pass sync(2) on to FUSE, so a save must become durable by
+// itself before the user can switch the machine off.
+inline constexpr int64_t kQuietSyncMicros = 150'000;
+
 struct NodeOptions {
   // What memtables and block cache may take together. 4 MiB .. 1 TiB.
   uint64_t memory_bytes = 160u << 20;
@@ -24,7 +28,8 @@ struct NodeOptions {
   uint64_t capacity_bytes = 0;
   uint64_t reserve_bytes = 64u << 20;
   int64_t background_sync_micros = 5'000'000;
-  bool holds_reserve = false;  // as in engine::Options
+  int64_t quiet_sync_micros = 0;  // as in engine::Options
+  bool holds_reserve = false;     // as in engine::Options
   // Refuses every write and touches no file.
   bool read_only = false;
   // Said to whoever finds the directory in use.

@@ -45,12 +45,12 @@
 #include "tools/kvfsd/refusal_status.h"
 #include "tools/kvfsd/request_log.h"
 #include "tools/kvfsd/start_plan.h"
+#include "tools/kvfsd/tree_digest.h"
+#include "tools/kvfsd/tree_preview.h"
 #include "tools/kvfsd/version_status.h"
 #include "tools/observe/pages.h"
 #include "tools/observe/process_admin.h"
 #include "transport/zmq_message_bus.h"
-#include "tools/kvfsd/tree_digest.h"
-#include "tools/kvfsd/tree_preview.h"
 
 namespace kvfs::tools {
 namespace {
@@ -261,6 +261,7 @@ class NodeServiceImpl final : public NodeService {
     store.memory_bytes = options_.memory_bytes / 2;  // the rest: messages, tables being built
     store.capacity_bytes = options_.capacity_bytes;
     store.holds_reserve = true;
+    store.quiet_sync_micros = node::kQuietSyncMicros;
     store.holder =
         options_.node == 0 || !options_.has_admin_socket
             ? "pid " + std::to_string(getpid()) + ", a node of cluster " + options_.cluster

@@ -202,6 +202,8 @@ class DbImpl final : public Db {
   bool HidesMuch(uint64_t hidden) const;  // [mutex_] it is time to see to it
 
   // db_sync.cc
+  // Runs BackgroundSync() at the first pause of the writers, or when `left_micros` have passed.
+  void SyncAtPause(int64_t left_micros);
   void BackgroundSync();
   void BackgroundSyncRound();
   // After a write was refused for want of space: collects garbage that would otherwise wait.
@@ -269,9 +271,9 @@ class DbImpl final : public Db {
   // Guarded by mutex_.
   bool has_deleted_ = true;  // since the last Scavenge()
   int64_t scavenges_until_ = 0;
-  int pending_scavenges_ = 0;  // calls of Scavenge() that are decided on and have not ended
-  int reclaims_ = 0;           // callers of Reclaim() that wait for garbage
-  std::atomic<bool> failed_{false};           // background_error_ is set
+  int pending_scavenges_ = 0;        // calls of Scavenge() that are decided on and have not ended
+  int reclaims_ = 0;                 // callers of Reclaim() that wait for garbage
+  std::atomic<bool> failed_{false};  // background_error_ is set
   std::atomic<bool> directory_dirty_{false};  // a log's name may not be durable yet
   std::atomic<uint64_t> user_bytes_{0};
   std::atomic<uint64_t> disk_bytes_{0};

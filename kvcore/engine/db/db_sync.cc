@@ -1,4 +1,5 @@
 // The background sync: what was written becomes durable after a while even if nobody asks.
+#include <algorithm>
 #include <utility>
 
 #include "kvcore/engine/db/db_impl.h"
@@ -9,8 +10,20 @@ void DbImpl::ArmBackgroundSync() {
   if (options_.background_sync_micros == 0 || std::exchange(is_sync_armed_, true)) {
     return;
   }
-  tasks_.PostAfter(options_.background_sync_micros, env::Priority::kBackground,
-                   [this] { BackgroundSync(); });
+  SyncAtPause(options_.background_sync_micros);
+}
+
+void DbImpl::SyncAtPause(int64_t left_micros) {
+  const int64_t quiet = options_.quiet_sync_micros;
+  const int64_t step = quiet == 0 ? left_micros : std::min(quiet, left_micros);
+  const Position seen = LastPosition();
+  tasks_.PostAfter(step, env::Priority::kBackground, [this, seen, left = left_micros - step] {
+    if (left == 0 || LastPosition() == seen) {
+      BackgroundSync();
+    } else {
+      SyncAtPause(left);
+    }
+  });
 }
 
 void DbImpl::BackgroundSync() {

@@ -39,6 +39,9 @@ Status CheckOptions(const Options& options) {
   if (options.background_sync_micros < 0 || options.background_sync_micros > 3'600'000'000) {
     return Status::InvalidArgument("option background_sync_micros must be 0 .. 3600000000");
   }
+  if (options.quiet_sync_micros < 0 || options.quiet_sync_micros > 3'600'000'000) {
+    return Status::InvalidArgument("option quiet_sync_micros must be 0 .. 3600000000");
+  }
   if (options.sync_gather_micros < 0 || options.sync_gather_micros > 10'000) {
     return Status::InvalidArgument("option sync_gather_micros must be 0 .. 10000");
   }

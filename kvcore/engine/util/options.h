@@ -45,6 +45,9 @@ struct Options {
   // Written data is made durable after at most this long even if nobody asks, microseconds;
   // 0 = only when asked. 0 .. 3,600 s.
   int64_t background_sync_micros = 5'000'000;
+  // That happens sooner if nothing has been written for this long, or at most twice that,
+  // microseconds; 0 = never sooner. 0 .. 3,600 s.
+  int64_t quiet_sync_micros = 0;
   // How long a sync waits for others that synced at the same time as the last one, microseconds;
   // 0 = not at all. 0 .. 10 ms.
   int64_t sync_gather_micros = 100;
