@@ -10,6 +10,7 @@
 #include "tools/admin/commands/files/sync_command.h"
 #include "tools/admin/commands/monitoring/status_command.h"
 #include "tools/admin/connect/locate.h"
+#include "tools/cluster/token.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/help.h"
@@ -31,9 +32,9 @@
 #include "tools/mount/options/mount_option_table.h"
 #include "tools/mount/options/mount_options.h"
 #include "tools/mount/options/option_words.h"
+#include "tools/mount/rebuild_command.h"
 #include "tools/mount/tokens_command.h"
 #include "tools/mount/umount.h"
-#include "tools/mount/rebuild_command.h"
 
 namespace kvfs::tools {
 namespace {
@@ -452,7 +453,8 @@ CLI::App* AddLeaveCommand(CLI::App* app, LeaveFlags* flags) {
 }
 
 CLI::App* AddRebuildCommand(CLI::App* app, RebuildFlags* flags) {
-  CLI::App* rebuild = app->add_subcommand("rebuild", "Replace a damaged store from another machine");
+  CLI::App* rebuild =
+      app->add_subcommand("rebuild", "Replace a damaged store from another machine");
   rebuild->add_option("--data", flags->data, "Data directory (default: the folder's own)")
       ->type_name("DIR");
   rebuild->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
@@ -693,6 +695,7 @@ int Main(int argc, char** argv) {
   if (const auto code = ParseCommandLine(&app, argc, argv)) {
     return *code;
   }
+  EraseTokens({argv, static_cast<size_t>(argc)});
   if (const auto code = content_commands.Run()) {
     return *code;
   }

@@ -146,6 +146,17 @@ class Joining(Household):
             self.assertIn(reason, self.join(2, token, code=1).stderr)
             self.assertEqual(os.listdir(self.home(2)), [])
 
+    def test_a_waiting_join_does_not_show_its_token(self):
+        token = self.invite().strip()
+        self.lose(1)
+        command = [*self.network.on(2), binary("kvfs"), "join", token, self.path(2), "--data", self.data(2)]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as joining:
+            try:
+                wait_for("the token to be erased",
+                         lambda: "*" * len(token) in read(f"/proc/{joining.pid}/cmdline"))
+            finally:
+                joining.kill()
+
     def test_a_mistake_on_the_new_machine_leaves_the_token_unused(self):
         token = self.invite()
         os.mkdir(self.path(2))

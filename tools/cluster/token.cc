@@ -67,6 +67,15 @@ std::string EncodeToken(const admin::Invitation& invitation) {
   return std::string(kTokenPrefix) + ToBase64Url(bytes);
 }
 
+void EraseTokens(std::span<char*> arguments) {
+  for (char* const argument : arguments) {
+    const std::string_view text = argument;
+    if (DecodeToken(text).ok()) {
+      std::fill_n(argument, text.size(), '*');
+    }
+  }
+}
+
 Result<admin::Invitation> DecodeToken(std::string_view text) {
   const auto lines = SplitLines(text.size() > kMaxTokenBytes ? "" : text);
   if (!lines.ok()) {

@@ -1,7 +1,8 @@
 // The text form of an invitation, and the key with which its holder connects
-// (doc/design/joining.md). Pure functions.
+// (doc/design/joining.md).
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -14,6 +15,8 @@ namespace kvfs::tools {
 std::string EncodeToken(const admin::Invitation& invitation);
 // Ignores blanks and line breaks, which mail programs insert. Fails with kInvalidArgument.
 Result<admin::Invitation> DecodeToken(std::string_view text);
+// Overwrites the tokens among a process's own arguments, which every user can read in /proc.
+void EraseTokens(std::span<char*> arguments);
 
 // Returns the `guest_secret` of a node's invitation; see InvitationAdmin::Parts for `seed`.
 Bytes GuestSecretOf(const transport::KeyPair& node, ByteView seed);
