@@ -65,6 +65,36 @@ class Checkouts(SharedPartition):
         self.assert_next_commit_has_only("staged", ["one", "base"])
 
     @across_partition
+    def test_gc_after_the_later_commit(self):
+        self.on(1, "repository")
+        yield
+        self.on(2, "commit two")
+        self.on(1, "commit one; git gc -q")
+        yield
+        self.on(1, "touch staged; git add staged")
+        self.assert_next_commit_has_only("staged", ["one", "base"])
+
+    @across_partition
+    def test_gc_on_both_sides(self):
+        self.on(1, "repository; git gc -q")
+        yield
+        self.on(2, "commit two; git gc -q")
+        self.on(1, "commit one; git gc -q")
+        yield
+        self.on(1, "touch staged; git add staged")
+        self.assert_next_commit_has_only("staged", ["one", "base"])
+
+    def test_packed_branches_can_be_changed_renamed_and_deleted(self):
+        self.on(1, """repository; git branch old; git branch topic/x; git branch gone; git gc -q
+                   git branch -m old new; git branch -qD gone topic/x; git branch topic
+                   commit one; git pack-refs --all; git fsck""")
+        self.machines.converge()
+        for machine in (1, 2):
+            listed = self.on(machine, "git branch --format='%(refname:short) %(subject)'")
+            self.assertEqual(listed, "main one\nnew base\ntopic base\n")
+            self.assertEqual(self.on(machine, "ls .git/refs/heads"), "main\nnew\ntopic\n")
+
+    @across_partition
     def test_branch_of_a_linked_worktree(self):
         self.on(1, "repository; git worktree add -q -b topic/x w; echo gitdir: ../.git/worktrees/w > w/.git")
         yield

@@ -12,6 +12,8 @@ from joined_machines import eventually
 from shared_partition import SharedPartition, across_partition
 
 SIDES = r"If files belong together.*\n(  kvfs rewind .*\n){2}"
+# What `git gc` does on a quorum mount, where a branch loses its file.
+PACK = "git gc -q; rm .git/refs/heads/*"
 
 
 class Git(SharedPartition):
@@ -33,7 +35,7 @@ class Git(SharedPartition):
     def test_commit_hidden_by_gc(self):
         self.on(1, "repository")
         yield
-        self.on(1, "commit one; git gc -q")
+        self.on(1, f"commit one; {PACK}")
         self.on(2, "commit two")
         yield
         self.assertNotIn("one", self.on(1, "git log --all --format=%s"))
@@ -65,7 +67,7 @@ class Git(SharedPartition):
     def test_branches_and_tags_packed_on_both_sides(self):
         self.on(1, "repository")
         yield
-        self.on_both("git branch topic$M; commit c$M; git tag only$M; git tag -am by$M v1.0; git gc -q")
+        self.on_both(f"git branch topic$M; commit c$M; git tag only$M; git tag -am by$M v1.0; {PACK}")
         yield
         self.assert_repaired("c1", "c2")
         self.on(1, "git rev-parse topic1 topic2 only1 only2")
@@ -122,7 +124,7 @@ class Git(SharedPartition):
     def test_root_acts_as_the_owner_and_runs_no_hook(self):
         self.on(1, "repository")
         yield
-        self.on_both("commit c$M; git gc -q")
+        self.on_both(f"commit c$M; {PACK}")
         yield
         self.on(1, "mkdir .git/hooks; ln -s /bin/false .git/hooks/reference-transaction; chown -hR 4242 .")
         self.assertIn("created refs/heads/rescued-main-", self.resolve("--git ."))
@@ -144,7 +146,7 @@ class Git(SharedPartition):
     def test_refusals_change_nothing(self):
         self.on(1, "repository")
         yield
-        self.on_both("commit c$M; git gc -q")
+        self.on_both(f"commit c$M; {PACK}")
         yield
         resolve = f"{harness.binary('kvfs-admin')} conflicts resolve"
         self.assert_refused(f"{resolve} --newest .", "--git")

@@ -129,6 +129,11 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
   if (!dir.ok()) {
     co_return dir.error();
   }
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_pruning, co_await checkouts_.IsPruning(*dir, name));
+  if (is_pruning) {  // the kernel drops the name, and finds it again at the next lookup
+    kernel_.names().Remove({dir->ino, std::move(name)});
+    co_return 0;
+  }
   if (client::LocalReplica* const replica = client_->local_replica();
       replica != nullptr && replica->is_any_disk_full()) {
     const auto file = co_await namespace_.Lookup(*dir, name);

@@ -53,6 +53,32 @@ Task<FsResult<bool>> GitCheckouts::AddStaging(InodeRef directory, client::Hybrid
   co_return co_await AddWork(directory, head_name, time, changes);
 }
 
+// git locks the ref meanwhile. To delete a branch, it takes that out of `packed-refs` first.
+Task<FsResult<bool>> GitCheckouts::IsPruning(InodeRef directory, Bytes name) const {
+  if (!client_->derives_tree()) {
+    co_return false;
+  }
+  const Bytes lock_name = name + ".lock";
+  KVFS_CO_ASSIGN_OR_RETURN(const auto lock, co_await git_->Find(directory, lock_name));
+  if (!lock.has_value()) {
+    co_return false;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<GitRef> ref, co_await git_->RefAt(directory, name));
+  if (!ref.has_value() || !ref->name.starts_with("refs/heads/")) {
+    co_return false;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto index,
+                           co_await git_->Find(ref->repository, Bytes(git::kIndexName)));
+  if (!index.has_value()) {  // a bare repository has PushKeeper
+    co_return false;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const Bytes loose, co_await git_->Read(directory, name));
+  KVFS_CO_ASSIGN_OR_RETURN(const Bytes packed,
+                           co_await git_->Read(ref->repository, Bytes(git::kPackedRefsName)));
+  const Bytes line = "\n" + loose.substr(0, loose.find('\n')) + " " + ref->name + "\n";
+  co_return packed.find(line) != Bytes::npos;
+}
+
 Task<Errno> GitCheckouts::BeforeUpdate(InodeRef directory, Bytes lock, Bytes name) const {
   if (!client_->derives_tree()) {
     co_return Errno();

@@ -15,6 +15,10 @@ class GitCheckouts {
 
   // Call it before `lock` is renamed to `name`, which is how git writes HEAD and refs.
   Task<Errno> BeforeUpdate(InodeRef directory, Bytes lock, Bytes name) const;
+  // Returns whether removing `name` is the step with which `git gc` prunes a branch that it has
+  // packed. That file must stay: another side's commit would hide a packed branch, but not its
+  // index.
+  Task<FsResult<bool>> IsPruning(InodeRef directory, Bytes name) const;
   // Adds to `changes` that something is staged in the git directory at `time`. Returns false, and
   // adds nothing, if the branch has no file that could win along with the index.
   Task<FsResult<bool>> AddStaging(InodeRef directory, client::HybridTime time,
