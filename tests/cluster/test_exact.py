@@ -41,7 +41,8 @@ class Minority(unittest.TestCase):
         self.cut()
 
         def status():
-            return run([binary("kvfs"), "status", few], check=False).stdout
+            shown = run([*self.network.on(3), binary("kvfs"), "status", few], check=False).stdout
+            return " ".join(shown.split())
 
         (self.most / "lock").touch(exist_ok=False)
         self.refused(lambda: (few / "lock").touch(exist_ok=False))
@@ -51,13 +52,13 @@ class Minority(unittest.TestCase):
             self.refused(lambda: fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB))
         cause = "change a directory whose majority is out of reach: no quorum"
         wait_for("status to name the cause", lambda: cause in status(), 60)
-        self.assertEqual((Path(mount.data) / "kvfs.log").read_text().count(cause), 1)
+        self.assertEqual(Path(mount.log).read_text().count(cause), 1)
 
         self.network.heal()
         wait_for("status to be clear", lambda: cause not in status(), 60)
         (few / "later").touch()
         eventually(lambda: self.assertEqual(sorted(os.listdir(few)), ["first", "later", "lock", "old"]))
-        listed = run([binary("kvfs-admin"), "conflicts", "list", few, "--json"]).stdout
+        listed = run([*self.network.on(3), binary("kvfs-admin"), "conflicts", "list", few, "--json"]).stdout
         self.assertEqual(json.loads(listed)["conflicts"], [])
 
     def test_continuing_mount_that_starts_without_a_majority_creates_files(self):

@@ -247,6 +247,13 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
                &overview)
         ->set_is_note(true);
   }
+  for (const env::JobState& job : replication::DecodeJobs(status.jobs())) {
+    if (job.name == "quorum" && job.health != env::JobHealth::kOk) {
+      AddProblem("refusing",
+                 "This mount cannot " + job.activity + ": " + job.last_error.message() + ".",
+                 "Changes and locks there fail until the majority is back.", &overview);
+    }
+  }
   if (status.jobs_node() != 0) {
     return overview;  // the cluster's warnings cover this node
   }
