@@ -232,7 +232,7 @@ class Commands {
           ->type_name("NAME");
       sub->add_flag("--unencrypted", backup_.plain, "Also back up an encrypted store");
       sub->footer(
-          "The backup is made from a snapshot. It reads only files that changed\nsince the last "
+          "The backup shows one point in time. It reads only files that changed\nsince the last "
           "backup, and writes only data that the repository lacks.\nAfter Ctrl-C or a crash, run "
           "the same command again to resume."
           "\n\nThe backup is not encrypted, so an encrypted store needs --unencrypted.");

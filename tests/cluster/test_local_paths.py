@@ -91,11 +91,34 @@ class LocalPaths(unittest.TestCase):
         self.assertEqual(self.on(2, "ls | wc -l; cat target/*; ls sub"), "302\n2\ntarget\n")
         self.assertEqual(self.local(1)["target"]["bytes"], 8 << 20)
         self.assertIn("line 2 of .kvfsignore (target/)", self.on(1, "kvfs-admin explain target/aa"))
+        self.on(2, "kvfs history --keep off ..")
         self.assertIn("1 machine-local name is left out", self.on(2, "kvfs-admin backup . ../../backup"))
         self.assertIn("Read-only", self.on(2, "kvfs snapshot . s; touch ../.snapshots/s/a.tmp", code=1))
         self.on(1, "kvfs local clean target; test -e 1.tmp; test ! -e target/aa; kvfs local clean .")
         self.machines.check_one_tree("p/sub")
         self.assertEqual(self.on(1, "ls | wc -l"), "301\n")
+
+    def test_backup_has_the_local_files_and_restore_keeps_them_at_home(self):
+        self.on(1, """echo /p/secret* >> ../.kvfsignore; mkdir -p secrets/deep sub; echo shared > sub/plain
+                   head -c 300K /dev/urandom > secrets/deep/key; echo 1 > secret1; ln secret1 secret2
+                   ln -s secret1 secret3; echo 2 > sub/.env; chmod 600 sub/.env; ln sub/plain link""")
+        saved = json.loads(self.on(1, "kvfs-admin backup . ../../backup --json"))
+        self.assertEqual((saved["entries"], saved["omitted_local_names"]), (11, 0))
+        self.on(1, "kvfs-admin restore ../../backup ../../plain; kvfs-admin restore ../../backup ../again")
+        tree = harness.describe_tree(self.machines.path(1, "p"), times=False)
+        for copy in ("../plain", "again"):
+            self.assertEqual(harness.describe_tree(self.machines.path(1, copy), times=False), tree)
+        self.machines.converge()
+        self.assertEqual(self.on(2, "cd ../again; find . | sort"), ".\n./link\n./sub\n./sub/plain\n")
+
+    def test_backup_keeps_a_hidden_database_apart_from_the_local_one(self):
+        self.on(1, "echo local > db; kvfs local take db")
+        self.machines.converge()
+        self.on(2, "echo shared > db; echo log > db-wal")
+        self.machines.converge()
+        self.on(1, "kvfs-admin backup . ../../backup; kvfs-admin restore ../../backup ../../plain")
+        self.assertEqual(self.on(1, "cd ../../plain; grep -r . | sort"),
+                         "db.conflict-1-wal:log\ndb.conflict-1:shared\ndb:local\n")
 
     def test_editing_the_list_moves_and_deletes_nothing(self):
         self.on(1, "mkdir out; echo shared > out/f; echo 1 > a.log; echo local > .env")

@@ -170,10 +170,7 @@ class Loader {
     const int directory = levels_.back().fd.get();
     const std::string path = levels_.back().path + "/" + name;
     if (S_ISDIR(entry.mode())) {
-      if (mkdirat(directory, name.c_str(), S_IRWXU) != 0 &&
-          (errno != EEXIST || fchmodat(directory, name.c_str(), S_IRWXU, 0) != 0)) {
-        return ErrnoStatus("cannot create " + Shown(path), errno);
-      }
+      KVFS_RETURN_IF_ERROR(MakeDirectory(entry, directory, path));
       return EnterDirectory(entry, path, directory, name);
     }
     struct stat there {};
@@ -188,7 +185,7 @@ class Loader {
                                linked.st_ino == there.st_ino;
           return is_link ? Status::Ok() : LeaveAlone(path);
         }
-        return LinkTo(first->second, directory, name, path, exists);
+        return LinkTo(first->second, directory, entry, path, exists);
       }
     }
     if (exists && IsDone(there, entry)) {
@@ -297,17 +294,48 @@ class Loader {
            (!S_ISREG(entry.mode()) || static_cast<uint64_t>(there.st_size) == entry.size());
   }
 
-  Status LinkTo(const std::string& first, int directory, const std::string& name,
-                const std::string& path, bool exists) {
-    if (exists && unlinkat(directory, name.c_str(), 0) != 0) {
-      return ErrnoStatus("cannot replace " + Shown(path), errno);
+  // Has `create` make the entry under the name that it is given.
+  Status CreateName(const backup::Entry& entry, int directory, const std::string& path,
+                    const std::function<Status(const std::string&)>& create) {
+    if (!entry.is_local()) {
+      return create(entry.name());
     }
-    // From the topmost directory on: the first name may be longer than one path can be only where
-    // this one is, too.
-    if (linkat(levels_.front().fd.get(), first.c_str() + 1, directory, name.c_str(), 0) != 0) {
-      return ErrnoStatus("cannot link " + Shown(path) + " to " + Shown(first), errno);
+    const std::string& staged = request_.local_staging_name;
+    if (remove(Reached(staged).c_str()) != 0 && errno != ENOENT) {  // of an interrupted run
+      return ErrnoStatus("cannot create " + Shown(path), errno);
+    }
+    KVFS_RETURN_IF_ERROR(create(staged));
+    if (renameat(directory, staged.c_str(), directory, entry.name().c_str()) != 0) {
+      return ErrnoStatus("cannot create " + Shown(path), errno);
     }
     return Status::Ok();
+  }
+
+  Status MakeDirectory(const backup::Entry& entry, int directory, const std::string& path) {
+    const auto checked = [&](int result) {
+      return result == 0 ? Status::Ok() : ErrnoStatus("cannot create " + Shown(path), errno);
+    };
+    if (faccessat(directory, entry.name().c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
+      return checked(fchmodat(directory, entry.name().c_str(), S_IRWXU, 0));
+    }
+    return CreateName(entry, directory, path, [&](const std::string& name) {
+      return checked(mkdirat(directory, name.c_str(), S_IRWXU));
+    });
+  }
+
+  Status LinkTo(const std::string& first, int directory, const backup::Entry& entry,
+                const std::string& path, bool exists) {
+    if (exists && unlinkat(directory, entry.name().c_str(), 0) != 0) {
+      return ErrnoStatus("cannot replace " + Shown(path), errno);
+    }
+    return CreateName(entry, directory, path, [&](const std::string& name) {
+      // From the topmost directory on: the first name may be longer than one path can be only where
+      // this one is, too.
+      if (linkat(levels_.front().fd.get(), first.c_str() + 1, directory, name.c_str(), 0) != 0) {
+        return ErrnoStatus("cannot link " + Shown(path) + " to " + Shown(first), errno);
+      }
+      return Status::Ok();
+    });
   }
 
   Status EnterDirectory(const backup::Entry& entry, const std::string& path, int directory,
@@ -333,7 +361,13 @@ class Loader {
   }
 
   Status Make(const backup::Entry& entry, int directory, const std::string& path) {
-    KVFS_ASSIGN_OR_RETURN(file_, CreateEntry(directory, entry, Shown(path)));
+    const auto create = [&](const std::string& name) -> Status {
+      backup::Entry named = entry;
+      named.set_name(name);
+      KVFS_ASSIGN_OR_RETURN(file_, CreateEntry(directory, named, Shown(path)));
+      return Status::Ok();
+    };
+    KVFS_RETURN_IF_ERROR(CreateName(entry, directory, path, create));
     if (!S_ISREG(entry.mode())) {
       return SetEntryAttributes(directory, entry.name(), entry, Shown(path));
     }

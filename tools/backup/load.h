@@ -26,6 +26,8 @@ struct LoadCounts {
 struct LoadRequest {
   std::string name;       // of the backup
   std::string directory;  // empty, not there, or what an interrupted Load of this backup has left
+  // A machine-local name is made under this one and then renamed, so that a mount keeps it at home.
+  std::string local_staging_name;
   const std::atomic<bool>* is_cancelled = nullptr;
   std::function<void(const LoadCounts&)> progress;  // may be empty
 };

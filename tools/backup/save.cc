@@ -69,7 +69,8 @@ class Saver {
       request_.progress(counts_);
     }
     if (!S_ISDIR(entry->mode()) && file.links > 1) {
-      const auto [known, is_first] = linked_.emplace(file.ino, linked_.size() + 1);
+      const auto [known, is_first] =
+          linked_.emplace(std::pair(file.is_local, file.ino), linked_.size() + 1);
       entry->set_linked(known->second);
       if (!is_first) {
         entry->clear_xattrs();
@@ -168,7 +169,7 @@ class Saver {
   FrameWriter* const writer_;
   std::vector<EarlierBackup> earlier_;
   std::vector<std::vector<Source::File>> levels_;  // what is left of each directory, the next last
-  std::map<uint64_t, uint64_t> linked_;
+  std::map<std::pair<bool, uint64_t>, uint64_t> linked_;
   SaveCounts counts_;
 };
 

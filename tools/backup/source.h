@@ -18,6 +18,7 @@ class Source {
     uint64_t ino = 0;
     uint64_t home = 0;
     uint64_t links = 0;
+    bool is_local = false;  // `ino` and `home` are of the store of the machine-local files
   };
   struct Piece {
     uint64_t offset = 0;  // a multiple of kBackupChunkBytes

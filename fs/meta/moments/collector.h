@@ -28,6 +28,8 @@ class Collector {
   // Frees garbage or one round of the oldest moments, so that so many bytes fit. Returns false if
   // they fit amply, or if the history cannot help; else the caller looks at the space again.
   Task<Result<bool>> MakeRoom(uint64_t bytes);
+  // Returns how much must be freed so that `needed_bytes` fit amply. Above 0, moments are dropped.
+  Result<uint64_t> LackingBytes(uint64_t needed_bytes) const;
   // Changes before rows are erased.
   uint64_t sweep() const { return sweep_; }
 
@@ -41,7 +43,6 @@ class Collector {
   Task<Status> RunPurges();
   Task<Status> RunSweep();
   Task<Status> ReleaseChunks();
-  Result<uint64_t> LackingBytes(uint64_t needed_bytes) const;
   int64_t TimeUntilNextPass() const;
 
   const Host* const host_;

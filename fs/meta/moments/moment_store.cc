@@ -116,6 +116,10 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joine
     co_return Status::Ok();
   }
   if (request->request_case() == Request::kHold) {
+    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t lacking, collector_.LackingBytes(0));
+    if (lacking > 0) {  // the next write would take the moment away
+      co_return Status::Ok();
+    }
     KVFS_CO_ASSIGN_OR_RETURN(const int64_t tag, log_.Protect(kPresent));
     reply->mutable_view()->set_tag(tag);
     co_return Status::Ok();

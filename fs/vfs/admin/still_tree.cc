@@ -13,6 +13,7 @@ namespace {
 // A page or piece must fit into one answer of the daemon.
 constexpr uint64_t kStillPieceBytes = 4U << 20;
 constexpr uint32_t kStillPageEntries = 1024;
+constexpr uint64_t kStillNodeCacheBytes = 1U << 20;
 
 pb::MomentView ViewOfTag(int64_t tag) {
   pb::MomentView view;
@@ -30,12 +31,12 @@ uint64_t BytesOfEntry(const StillTree::Entry& entry) {
 
 }  // namespace
 
-StillTree::StillTree(client::Client* client, env::Env env, ChunkReader* chunks, int64_t moment)
+StillTree::StillTree(client::Client* client, env::Env env, int64_t moment)
     : moment_(client, /*node=*/0, ViewOfTag(moment)),
       items_(moment != 0 ? &moment_ : client),
-      chunks_(chunks),
+      chunks_(client, env, GeometryOf(client->info()), kStillNodeCacheBytes),
       names_(NamespaceOptions(), items_, env, nullptr),
-      contents_(items_, chunks),
+      contents_(items_, &chunks_),
       inodes_({}, items_, env, &contents_) {}
 
 Task<FsResult<StillTree::Entry>> StillTree::Load(InodeRef ref) {
@@ -84,17 +85,16 @@ Task<FsResult<StillTree::Piece>> StillTree::Read(InodeRef file, uint64_t offset,
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await inodes_.ReadFile(file));
   const FileBytes version{items.inode.record, items.inline_content.value_or(Bytes())};
-  const Result<Content> content = ParseContent(version.record, chunks_->geometry());
+  const Result<Content> content = ParseContent(version.record, chunks_.geometry());
   KVFS_CO_RETURN_IF_ERROR(ToErrno(content.status()));
-  const FsResult<uint64_t> data = co_await chunks_->Seek(&*content, offset, SEEK_DATA);
+  const FsResult<uint64_t> data = co_await chunks_.Seek(&*content, offset, SEEK_DATA);
   if (!data.ok() && data.error() == Errno(ENXIO)) {
     co_return Piece();
   }
   if (!data.ok()) {
     co_return data.error();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t hole,
-                           co_await chunks_->Seek(&*content, *data, SEEK_HOLE));
+  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t hole, co_await chunks_.Seek(&*content, *data, SEEK_HOLE));
   Piece piece{.offset = *data - (*data - offset) % alignment};
   const uint64_t length = (hole - piece.offset + alignment - 1) / alignment * alignment;
   const uint64_t end = piece.offset + std::min(length, kStillPieceBytes);

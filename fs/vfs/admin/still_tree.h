@@ -32,7 +32,7 @@ class StillTree {
   };
 
   // `moment` is a tag, or 0 for the present.
-  StillTree(client::Client* client, env::Env env, ChunkReader* chunks, int64_t moment);
+  StillTree(client::Client* client, env::Env env, int64_t moment);
 
   Task<FsResult<Entry>> Find(Bytes path);
   Task<FsResult<Page>> List(InodeRef directory, uint64_t cookie);
@@ -44,7 +44,7 @@ class StillTree {
 
   history::MomentClient moment_;
   client::Client* const items_;
-  ChunkReader* const chunks_;
+  ChunkReader chunks_;
   Namespace names_;
   ConflictContent contents_;
   InodeCloner inodes_;

@@ -43,12 +43,6 @@ Task<FsResult<std::vector<Ino>>> TrashOfKvfs(Namespace* names, InodeRef trash) {
   co_return hours;
 }
 
-Geometry GeometryOf(client::Client* client) {
-  Geometry geometry;
-  geometry.chunk_bytes = client->info().chunk_bytes;
-  return geometry;
-}
-
 CopyOutcome OutcomeOf(const CloneProgress& progress) {
   return {.directories = progress.directories,
           .files = progress.files,
@@ -155,7 +149,7 @@ TreeCopies::TreeCopies(client::Client* client, env::Env env, Vfs* vfs, const Vfs
       env_(env),
       vfs_(vfs),
       policy_(PolicyOf(options.is_shared, client)),
-      chunks_(client, env, GeometryOf(client), kNodeCacheBytes),
+      chunks_(client, env, GeometryOf(client->info()), kNodeCacheBytes),
       contents_(client, &chunks_),
       names_({.orphan_grace_micros = options.orphan_grace_micros,
               .policy = policy_,
@@ -195,7 +189,8 @@ Task<Errno> TreeCopies::LeaveOut(InodeRef source, std::vector<Ino>* left_out, Wa
     watched->tops.insert(watched->tops.end(), entries.others.begin(), entries.others.end());
   }
   if (auto trash = co_await names_.Lookup(names_.Root(), Bytes(kTrashName)); trash.ok()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Ino> kept, co_await TrashOfKvfs(&names_, trash->ref));
+    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Ino> kept,
+                             co_await TrashOfKvfs(&names_, trash->ref));
     left_out->insert(left_out->end(), kept.begin(), kept.end());
     watched->left_out.insert(watched->left_out.end(), kept.begin(), kept.end());
   }
@@ -213,8 +208,10 @@ Task<FsResult<TreeCopies::Moment>> TreeCopies::TakeMoment(Bytes of) {
     KVFS_CO_ASSIGN_OR_RETURN(moment.tag, co_await vfs_->history()->HoldPresent());
     co_return Errno();
   };
-  const Errno held = co_await vfs_->WhileStill(hold);
-  KVFS_CO_RETURN_IF_ERROR(held);
+  if (!policy_.uses_remote_store) {
+    const Errno held = co_await vfs_->WhileStill(hold);
+    KVFS_CO_RETURN_IF_ERROR(held);
+  }
   Watched watched;
   const Errno found = co_await LeaveOut(source, &moment.left_out, &watched);
   KVFS_CO_RETURN_IF_ERROR(found);

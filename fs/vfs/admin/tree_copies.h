@@ -1,9 +1,9 @@
 // TreeCopies: clones and snapshots of a mounted filesystem, by path. Both are copies by reference
 // (TreeCloner), made while the mount holds its writers back, so that a copy shows one moment.
 //
-// A snapshot is a copy in /.snapshots that nothing can change; the snapshots and the trash are in no
-// copy. What the user keeps in those two directories is.
-// Owned by whoever serves commands, borrows the rest; thread-safe; one copy is made at a time.
+// A snapshot is a copy in /.snapshots that nothing can change; the snapshots and the trash are in
+// no copy. What the user keeps in those two directories is. Owned by whoever serves commands,
+// borrows the rest; thread-safe; one copy is made at a time.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "fs/meta/model/mount_policy.h"
-#include "fs/vfs/admin/still_tree.h"
 #include "fs/vfs/core/vfs.h"
 #include "fs/vfs/file/chunk_reader.h"
 #include "fs/vfs/file/conflict_content.h"
@@ -57,7 +56,6 @@ class TreeCopies {
     std::vector<Ino> left_out;  // the directories that a snapshot would omit
   };
   Task<FsResult<Moment>> TakeMoment(Bytes of);
-  StillTree Open(int64_t moment) { return {client_, env_, &chunks_, moment}; }
 
   // Of the copy that is being made; all zero: of none.
   CopyOutcome Progress();

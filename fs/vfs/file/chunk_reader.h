@@ -23,6 +23,12 @@
 
 namespace kvfs::fs {
 
+inline Geometry GeometryOf(const client::StoreInfo& info) {
+  Geometry geometry;
+  geometry.chunk_bytes = info.chunk_bytes;
+  return geometry;
+}
+
 class ChunkReader {
  public:
   ChunkReader(client::Client* client, env::Env env, const Geometry& geometry, uint64_t cache_bytes);

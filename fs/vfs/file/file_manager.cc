@@ -10,12 +10,6 @@ namespace {
 
 constexpr uint64_t kMaxGenerationBytes = 8u << 20;
 
-Geometry GeometryOf(const client::StoreInfo& info) {
-  Geometry geometry;
-  geometry.chunk_bytes = info.chunk_bytes;
-  return geometry;
-}
-
 }  // namespace
 
 std::unique_ptr<FileManager> FileManager::Create(const FileManagerOptions& options,

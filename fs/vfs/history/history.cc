@@ -342,7 +342,7 @@ Task<FsResult<int64_t>> History::MarkPresent() {
 }
 
 Task<FsResult<int64_t>> History::HoldPresent() {
-  if (!parts_.recorder->uses_moments() || parts_.client->local_replica() == nullptr) {
+  if (!parts_.recorder->uses_moments()) {
     co_return int64_t{0};
   }
   pb::MomentRequest request;

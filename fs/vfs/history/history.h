@@ -46,7 +46,7 @@ class History {
     uint64_t count = 0;
   };
   Task<FsResult<Listing>> List(Bytes path, Credentials reader, size_t limit);
-  // Takes a moment on this machine, and returns its tag. Returns 0 if the machine takes none.
+  // Takes a moment, and returns its tag. Returns 0 if the store takes none or has no room.
   Task<FsResult<int64_t>> HoldPresent();
   // Returns the number of versions that it has erased.
   Task<FsResult<uint64_t>> Purge(Bytes path, Credentials reader);

@@ -35,6 +35,21 @@ Task<FsResult<history::Usage>> LocalHistory::Measure() {
   co_return co_await shadows_->vfs()->history()->Measure();
 }
 
+Task<FsResult<int64_t>> LocalHistory::HoldPresent() {
+  Vfs* const local = shadows_->vfs();
+  int64_t tag = 0;
+  if (local == nullptr) {
+    co_return tag;
+  }
+  const std::function<Task<Errno>()> hold = [&]() -> Task<Errno> {
+    KVFS_CO_ASSIGN_OR_RETURN(tag, co_await local->history()->HoldPresent());
+    co_return Errno();
+  };
+  const Errno held = co_await local->WhileStill(hold);
+  KVFS_CO_RETURN_IF_ERROR(held);
+  co_return tag;
+}
+
 Task<FsResult<std::vector<LocalHistory::Mapping>>> LocalHistory::MappingsOf(Bytes path) {
   std::vector<Mapping> mappings;
   if (shadows_->vfs() == nullptr) {

@@ -16,6 +16,12 @@ class LocalHistory {
   // Takes over the period of the shared files' history.
   Task<Errno> FollowPeriod();
   Task<FsResult<history::Usage>> Measure();
+  // As in History, with what programs have written so far. Also returns 0 if there is no store.
+  Task<FsResult<int64_t>> HoldPresent();
+  // Reads the moments that it returns. Null if there is no store.
+  client::Client* client() const {
+    return shadows_->vfs() != nullptr ? shadows_->client() : nullptr;
+  }
 
   // These are as in History, and fail with ENOENT if no local file has or had a path at or below
   // the given one. List() adds to the listing.

@@ -24,6 +24,7 @@ Task<Errno> ShadowStore::Open(bool may_create) {
   if (!client.ok() || *client == nullptr) {
     co_return ToErrno(client.status());
   }
+  client_ = *client;
   vfs_ = Vfs::Create(options_, *client, env_);
   vfs_->SetKernelCache(kernel_);
   const Credentials root;

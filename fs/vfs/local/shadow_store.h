@@ -35,7 +35,9 @@ class ShadowStore {
   Task<Errno> Stop();
   // Null until the store exists.
   Vfs* vfs() const { return started_; }
-  // The same, but makes the store if need be. Requires Lock().
+  // Requires that the store exists.
+  client::Client* client() const { return client_; }
+  // The same as vfs(), but makes the store if need be. Requires Lock().
   Task<FsResult<Vfs*>> Require();
   auto Lock() { return changing_.Lock(); }
 
@@ -78,6 +80,7 @@ class ShadowStore {
   const env::Env env_;
   KernelCache* const kernel_;
   env::AsyncMutex changing_;
+  client::Client* client_ = nullptr;
   std::unique_ptr<Vfs> vfs_;
   std::atomic<Vfs*> started_{nullptr};
   std::atomic<uint64_t> version_{0};

@@ -15,6 +15,7 @@
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/admin/check/stored_tree.h"
 #include "tools/backup/entry_files.h"
+#include "tools/backup/free_name.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -50,15 +51,7 @@ struct ExportSource {
 
 // A directory of the target that is being filled.
 struct ExportDirectory {
-  // Returns a name that is free, and takes it.
-  Bytes Claim(const Bytes& wanted) {
-    Bytes name = wanted.substr(0, fs::kMaxNameBytes);
-    for (int number = 1; !taken.insert(name).second; ++number) {
-      const std::string suffix = ".conflict-" + std::to_string(number);
-      name = wanted.substr(0, fs::kMaxNameBytes - suffix.size()) + suffix;
-    }
-    return name;
-  }
+  Bytes Claim(const Bytes& wanted) { return ClaimName(wanted, &taken); }
 
   UniqueFd fd;
   std::string path;  // below the target, with a leading slash; empty for the target itself

@@ -9,18 +9,13 @@ namespace kvfs::tools {
 class FsckContents {
  public:
   FsckContents(client::Client* client, env::Env env)
-      : chunks_(client, env, GeometryOf(*client), kNodeCacheBytes), contents_(client, &chunks_) {}
+      : chunks_(client, env, fs::GeometryOf(client->info()), kNodeCacheBytes),
+        contents_(client, &chunks_) {}
 
   fs::ContentKeeper* get() { return &contents_; }
 
  private:
   static constexpr uint64_t kNodeCacheBytes = 1u << 20;
-
-  static fs::Geometry GeometryOf(const client::Client& client) {
-    fs::Geometry geometry;
-    geometry.chunk_bytes = client.info().chunk_bytes;
-    return geometry;
-  }
 
   fs::ChunkReader chunks_;
   fs::ConflictContent contents_;

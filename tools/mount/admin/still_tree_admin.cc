@@ -27,13 +27,26 @@ Task<ops::AdminResponse> StillTreeAdmin::Handle(ops::AdminRequest request) {
 Task<fs::Errno> StillTreeAdmin::Serve(const admin::StillTreeRequest* request,
                                       admin::StillTreeResponse* response) {
   using Request = admin::StillTreeRequest;
+  if (request->is_local() && parts_.local == nullptr) {
+    co_return request->action() == Request::TAKE_MOMENT ? 0 : EINVAL;
+  }
+  if (request->action() == Request::TAKE_MOMENT && request->is_local()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const int64_t tag, co_await parts_.local->HoldPresent());
+    response->set_moment(tag);
+    co_return fs::Errno();
+  }
   if (request->action() == Request::TAKE_MOMENT) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto moment, co_await copies_->TakeMoment(request->path()));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto moment,
+                             co_await parts_.copies->TakeMoment(request->path()));
     response->set_moment(moment.tag);
     response->mutable_left_out()->Assign(moment.left_out.begin(), moment.left_out.end());
     co_return fs::Errno();
   }
-  fs::StillTree tree = copies_->Open(request->moment());
+  client::Client* const store = request->is_local() ? parts_.local->client() : parts_.client;
+  if (store == nullptr) {
+    co_return ENOENT;
+  }
+  fs::StillTree tree(store, parts_.env, request->moment());
   const fs::InodeRef ref{.ino = request->ino(), .home = request->home()};
   if (request->action() == Request::FIND) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto entry, co_await tree.Find(request->path()));

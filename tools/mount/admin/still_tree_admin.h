@@ -1,15 +1,24 @@
-// What a mounted daemon answers to `kvfs-admin backup`. Borrows its argument. Thread-safe.
+// What a mounted daemon answers to `kvfs-admin backup`. Borrows its parts. Thread-safe.
 #pragma once
 
 #include "fs/fuse/caller/id_map.h"
+#include "fs/vfs/admin/still_tree.h"
 #include "fs/vfs/admin/tree_copies.h"
+#include "fs/vfs/local/local_history.h"
 #include "kvcore/ops/admin_service.h"
 
 namespace kvfs::tools {
 
 class StillTreeAdmin final : public ops::AdminHandler {
  public:
-  StillTreeAdmin(fs::TreeCopies* copies, const fs::IdMap& ids) : copies_(copies), ids_(ids) {}
+  struct Parts {
+    client::Client* client = nullptr;
+    env::Env env;
+    fs::TreeCopies* copies = nullptr;
+    fs::LocalHistory* local = nullptr;  // null unless the mount is local-first
+  };
+
+  StillTreeAdmin(const Parts& parts, const fs::IdMap& ids) : parts_(parts), ids_(ids) {}
 
   Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
 
@@ -17,7 +26,7 @@ class StillTreeAdmin final : public ops::AdminHandler {
   Task<fs::Errno> Serve(const admin::StillTreeRequest* request, admin::StillTreeResponse* response);
   void AddEntry(const fs::StillTree::Entry& from, admin::StillTreeResponse* response) const;
 
-  fs::TreeCopies* const copies_;
+  const Parts parts_;
   const fs::IdMap ids_;
 };
 

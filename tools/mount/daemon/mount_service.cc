@@ -96,6 +96,7 @@ node::NodeOptions ToNodeOptions(const MountPlaces& places, const MountOptions& o
   node.memory_bytes = DivideMemory(options.memory_bytes).store;
   node.capacity_bytes = options.capacity_bytes;
   node.holds_reserve = true;
+  node.quiet_sync_micros = node::kQuietSyncMicros;
   node.encryption_key = options.encryption_key;
   node.holder = "pid " + std::to_string(getpid()) + ", mounting it at " + places.mountpoint;
   return node;
@@ -304,9 +305,9 @@ class MountServiceImpl final : public MountService {
         connection.find_millis = kRetriedFindMillis;
       }
       connection.local_bus = own_node_ == nullptr ? nullptr : own_node_->bus();
-      KVFS_ASSIGN_OR_RETURN(connection.security,
-                            LoadSecurity(options_.key_file, options_.allow_file,
-                                         options_.encryption_key.get()));
+      KVFS_ASSIGN_OR_RETURN(
+          connection.security,
+          LoadSecurity(options_.key_file, options_.allow_file, options_.encryption_key.get()));
       if (own_node_ == nullptr) {
         outage_.emplace(connection, env_.env());
       }
@@ -440,11 +441,13 @@ class MountServiceImpl final : public MountService {
     KVFS_RETURN_IF_ERROR(BlockingWait(node->Open(/*may_create=*/false)).status());
     // On a board of their own, local files wake none of the jobs that cause traffic.
     own_jobs_.scheduler()->AllowIdle();
-    const fs::SplitOptions split{
-        .shared = shared,
-        .local = {.files = shared.files, .expires_history = shared.expires_history, .keeps_atime = false, .jobs = &own_jobs_},
-        .open_local = std::bind_front(&LocalNode::Open, node),
-        .warn = shared.locks.warn};
+    const fs::SplitOptions split{.shared = shared,
+                                 .local = {.files = shared.files,
+                                           .expires_history = shared.expires_history,
+                                           .keeps_atime = false,
+                                           .jobs = &own_jobs_},
+                                 .open_local = std::bind_front(&LocalNode::Open, node),
+                                 .warn = shared.locks.warn};
     auto vfs = fs::SplitVfs::Create(split, store_client(), env_.env());
     local_paths_ = vfs->local_paths();
     vfs_ = std::move(vfs);
@@ -569,8 +572,12 @@ class MountServiceImpl final : public MountService {
     filesystem_admin_->RegisterWith(&admin_);
     copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_));
     copy_admin_->RegisterWith(&admin_);
+    fs::LocalHistory* const local_history =
+        local_paths_ != nullptr ? local_paths_->history() : nullptr;
+    const StillTreeAdmin::Parts still{store_client(), env_.env(), copy_admin_->copies(),
+                                      local_history};
     admin_.Register(ops::AdminCommand::kStillTree,
-                    &still_tree_admin_.emplace(copy_admin_->copies(), options_.fuse.ids));
+                    &still_tree_admin_.emplace(still, options_.fuse.ids));
     const HistoryAdmin::Parts history{
         .history = vfs_->history(),
         .client = store_client(),
@@ -579,7 +586,7 @@ class MountServiceImpl final : public MountService {
                  .gid = options_.fuse.ids.group.ToStored(getegid())},
         .is_read_only = options_.read_only,
         .path_mover = local_paths_ != nullptr ? local_paths_->path_mover() : nullptr,
-        .local = local_paths_ != nullptr ? local_paths_->history() : nullptr};
+        .local = local_history};
     admin_.Register(ops::AdminCommand::kHistory, &history_admin_.emplace(history));
     observation_.emplace(mount_.get(), vfs_.get());
     observation_->RegisterWith(&admin_);
@@ -818,10 +825,10 @@ Result<std::unique_ptr<MountService>> MountService::Start(const MountPlaces& pla
   const Status started = service->Start();
   if (started.code() == Code::kCorruption) {
     const bool may_have_peers = UsesSavedKeys(places.data_directory, options);
-    return Status::Corruption(
-        started.message() + "; the store is damaged. Check the disk, and " +
-        (may_have_peers ? "run `kvfs rebuild " + ShellWord(places.mountpoint) + "`"
-                        : "see doc/operations/recovery.md, \"Data is damaged\""));
+    return Status::Corruption(started.message() + "; the store is damaged. Check the disk, and " +
+                              (may_have_peers
+                                   ? "run `kvfs rebuild " + ShellWord(places.mountpoint) + "`"
+                                   : "see doc/operations/recovery.md, \"Data is damaged\""));
   }
   KVFS_RETURN_IF_ERROR(started);
   return std::unique_ptr<MountService>(std::move(service));

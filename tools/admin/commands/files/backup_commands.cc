@@ -7,6 +7,8 @@
 #include <chrono>
 #include <ctime>
 
+#include "fs/meta/model/own_names.h"
+#include "fs/vfs/local/staged_name.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/check/export_tree.h"
 #include "tools/admin/commands/common/standard_error.h"
@@ -104,7 +106,7 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
   }
   Progress progress;
   KVFS_ASSIGN_OR_RETURN(const auto repository, Repository::Open(target, /*write=*/true));
-  const uint64_t local_names = WarnOfLocalNames("kvfs-admin backup", path);
+  const uint64_t local_names = CountLocalNames(path);
   KVFS_ASSIGN_OR_RETURN(const auto source, MountSource::Hold(data, path));
   uint64_t whole_bytes = 0;
   if (progress.is_watched()) {
@@ -122,6 +124,8 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
     }
   };
   KVFS_ASSIGN_OR_RETURN(const SaveCounts counts, Save(request, repository.get()));
+  const uint64_t omitted = local_names - std::min(local_names, source->local_names());
+  WarnOfLocalNames("kvfs-admin backup", omitted);
   const Status removed = source->Release();
   if (!removed.ok()) {
     PrintToStderr("kvfs-admin backup: " + removed.message());
@@ -134,7 +138,7 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
                {"read_bytes", counts.read_bytes},
                {"new_chunks", counts.new_chunks},
                {"new_bytes", counts.new_bytes},
-               {"omitted_local_names", local_names},
+               {"omitted_local_names", omitted},
                {"is_torn", source->is_torn()}});
   } else {
     PrintLine(request.name + ": " + EntriesText(counts.entries) + ", " + FormatSize(counts.bytes) +
@@ -158,6 +162,8 @@ Result<int> RestoreCommand(const AdminFlags& flags, const BackupFlags& backup) {
     return Status::NotFound("there are no backups in " + from);
   }
   KVFS_ASSIGN_OR_RETURN(request.directory, ResolvedPath(backup.path));
+  request.local_staging_name = fs::FormatStagedName(Bytes(fs::kImportPrefix) + "restore",
+                                                    {.final_name = {}, .stays_home = true});
   request.is_cancelled = progress.is_cancelled();
   request.progress = [&](const LoadCounts& counts) {
     if (progress.IsDue()) {

@@ -175,15 +175,17 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
   return code;
 }
 
-uint64_t WarnOfLocalNames(const std::string& command, const std::string& path) {
+uint64_t CountLocalNames(const std::string& path) {
   const auto place = LocatePath(path, /*follows_link=*/true);
   const auto local = place.ok() ? AskLocal(*place, admin::LocalRequest::COUNT, {}) : place.status();
-  const uint64_t count = local.ok() ? local->count() : 0;
+  return local.ok() ? local->count() : 0;
+}
+
+void WarnOfLocalNames(const std::string& command, uint64_t count) {
   if (count > 0) {
     PrintError(command, Plural(count, "machine-local name is", "machine-local names are") +
                             " left out; see `kvfs local list`");
   }
-  return count;
 }
 
 }  // namespace kvfs::tools

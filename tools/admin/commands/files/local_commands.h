@@ -21,7 +21,9 @@ Result<int> LocalCommand(const LocalFlags& flags, bool removes);
 // Makes the path machine-local if `takes`, and else shared. Returns the exit code.
 Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes);
 
-// Warns that a copy of `path` lacks machine-local names, if it has any. Returns their number.
-uint64_t WarnOfLocalNames(const std::string& command, const std::string& path);
+// Returns the number of machine-local names at and below `path`.
+uint64_t CountLocalNames(const std::string& path);
+// Warns that a copy lacks so many of them, unless that is 0.
+void WarnOfLocalNames(const std::string& command, uint64_t count);
 
 }  // namespace kvfs::tools

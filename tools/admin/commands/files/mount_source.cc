@@ -8,10 +8,13 @@
 #include <ctime>
 #include <utility>
 
+#include "fs/meta/model/groups.h"
+#include "fs/meta/model/types.h"
 #include "tools/admin/commands/files/copy_commands.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/backup/frames.h"
+#include "tools/backup/free_name.h"
 #include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
@@ -34,6 +37,30 @@ Result<Source::File> ParseSourceFile(const admin::StillTreeResponse::Entry& list
   return file;
 }
 
+// Renames the shared files that the `local` names hide. A database keeps its companions, since
+// SQLite would apply them to the local one.
+void RenameHidden(const std::set<Bytes>& local, std::vector<Source::File>* shared) {
+  std::set<Bytes> taken = local;
+  std::set<Bytes> hidden;
+  for (const Source::File& file : *shared) {
+    if (!taken.insert(file.entry.name()).second) {
+      hidden.insert(file.entry.name());
+    }
+  }
+  std::map<Bytes, Bytes> renamed;
+  const auto new_name_of = [&](const Bytes& name) {
+    return renamed.contains(name) ? renamed[name] : renamed[name] = ClaimName(name, &taken);
+  };
+  for (Source::File& file : *shared) {
+    const Bytes name = file.entry.name();
+    if (const auto main = fs::groups::MainFileOf(name); main && hidden.contains(*main)) {
+      file.entry.set_name(ClaimName(new_name_of(*main) + name.substr(main->size()), &taken));
+    } else if (hidden.contains(name)) {
+      file.entry.set_name(new_name_of(name));
+    }
+  }
+}
+
 }  // namespace
 
 Result<std::unique_ptr<MountSource>> MountSource::Hold(const std::string& data,
@@ -47,6 +74,8 @@ Result<std::unique_ptr<MountSource>> MountSource::Hold(const std::string& data,
   source->left_out_.insert(held.left_out().begin(), held.left_out().end());
   if (held.moment() == 0) {
     KVFS_RETURN_IF_ERROR(source->TakeSnapshot());
+  } else {
+    KVFS_RETURN_IF_ERROR(source->HoldLocalFiles());
   }
   return source;
 }
@@ -69,6 +98,22 @@ Status MountSource::TakeSnapshot() {
   return Status::Ok();
 }
 
+Status MountSource::HoldLocalFiles() {
+  const File root{.ino = fs::kRootIno, .home = fs::kRootIno, .is_local = true};
+  StillTreeRequest question;
+  question.set_action(StillTreeRequest::TAKE_MOMENT);
+  KVFS_ASSIGN_OR_RETURN(const auto held, AskAbout(root, question));
+  local_moment_ = held.moment();
+  if (local_moment_ == 0) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::vector<File> shadows, ListStored(root));
+  for (const File& shadow : shadows) {
+    shadows_[shadow.entry.name()] = shadow;
+  }
+  return Status::Ok();
+}
+
 Status MountSource::Release() {
   const std::string name = std::exchange(snapshot_, {});
   if (name.empty()) {
@@ -88,7 +133,8 @@ Status MountSource::Release() {
 
 Result<admin::StillTreeResponse> MountSource::AskAbout(const File& file,
                                                        StillTreeRequest question) {
-  question.set_moment(moment_);
+  question.set_is_local(file.is_local);
+  question.set_moment(file.is_local ? local_moment_ : moment_);
   question.set_ino(file.ino);
   question.set_home(file.home);
   ops::AdminRequest request;
@@ -123,8 +169,7 @@ Result<Source::File> MountSource::Top() {
   return ParseSourceFile(found.entries(0));
 }
 
-Result<std::vector<Source::File>> MountSource::List(const File& directory) {
-  KVFS_RETURN_IF_ERROR(CheckAccess(directory));
+Result<std::vector<Source::File>> MountSource::ListStored(const File& directory) {
   std::vector<File> files;
   StillTreeRequest question;
   question.set_action(StillTreeRequest::LIST);
@@ -132,13 +177,35 @@ Result<std::vector<Source::File>> MountSource::List(const File& directory) {
     KVFS_ASSIGN_OR_RETURN(const auto page, AskAbout(directory, question));
     for (const admin::StillTreeResponse::Entry& listed : page.entries()) {
       KVFS_ASSIGN_OR_RETURN(File file, ParseSourceFile(listed));
-      file.path = directory.path + "/" + file.entry.name();
-      if (!left_out_.contains(file.ino)) {
+      file.is_local = directory.is_local;
+      if (file.is_local || !left_out_.contains(file.ino)) {
         files.push_back(std::move(file));
       }
     }
     question.set_offset(page.offset());
     is_more = page.has_offset();
+  }
+  return files;
+}
+
+Result<std::vector<Source::File>> MountSource::List(const File& directory) {
+  KVFS_RETURN_IF_ERROR(CheckAccess(directory));
+  KVFS_ASSIGN_OR_RETURN(std::vector<File> files, ListStored(directory));
+  const auto shadow = shadows_.find(std::to_string(directory.ino));
+  if (!directory.is_local && shadow != shadows_.end()) {
+    shadow->second.path = directory.path;
+    KVFS_ASSIGN_OR_RETURN(std::vector<File> local, ListStored(shadow->second));
+    std::set<Bytes> names;
+    for (File& file : local) {
+      file.entry.set_is_local(true);
+      names.insert(file.entry.name());
+      local_names_.insert(directory.path + "/" + file.entry.name());
+    }
+    RenameHidden(names, &files);
+    std::ranges::move(local, std::back_inserter(files));
+  }
+  for (File& file : files) {
+    file.path = directory.path + "/" + file.entry.name();
   }
   return files;
 }

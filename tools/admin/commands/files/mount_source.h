@@ -1,8 +1,9 @@
 // MountSource: a directory of a mounted filesystem, held still for a backup and read through the
-// daemon. It is a moment of this machine's history. Where there is none, as on a server cluster, it
-// is a snapshot for as long as it is read.
+// daemon. It is a moment of this machine's history, with the machine-local files. Where there is
+// none, as on a server cluster, it is a snapshot for as long as it is read.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -31,12 +32,17 @@ class MountSource final : public Source {
   Status Release();
   // Whether other mounts have changed the tree while the snapshot was taken.
   bool is_torn() const { return is_torn_; }
+  // The number of machine-local names in the shared directories that were listed.
+  uint64_t local_names() const { return local_names_.size(); }
 
  private:
   MountSource(std::string data, std::string path)
       : data_(std::move(data)), path_(std::move(path)), top_(path_) {}
 
   Status TakeSnapshot();
+  Status HoldLocalFiles();
+  // Lists a directory in its own store, without the paths.
+  Result<std::vector<File>> ListStored(const File& directory);
   Result<admin::StillTreeResponse> AskAbout(const File& file, admin::StillTreeRequest question);
   Status CheckAccess(const File& file) const;
 
@@ -44,6 +50,9 @@ class MountSource final : public Source {
   const std::string path_;
   std::string top_;  // `path_`, or the snapshot
   int64_t moment_ = 0;
+  int64_t local_moment_ = 0;
+  std::map<std::string, File> shadows_;  // by the decimal inode number of their shared directory
+  std::set<std::string> local_names_;    // as paths
   std::set<uint64_t> left_out_;
   std::string snapshot_;  // its name, while it exists
   bool is_torn_ = false;
