@@ -183,6 +183,17 @@ class RemovedWhileUsed(SharedPartition):
         self.assert_prints("cd r; git fsck; git log --format=%s", ["work", "loose", "base"])
 
     @across_partition
+    def test_objects_that_gc_prunes_while_the_other_side_builds_on_them(self):
+        self.on(1, "repository; git checkout -qb topic; commit packed; git gc -q; commit loose")
+        self.on(1, "git checkout -q main")
+        yield
+        self.on(1, "git branch -qD topic; git reflog expire --expire=now --all; git gc -q --prune=now")
+        self.on(2, "git checkout -q topic; commit work")
+        yield
+        self.assert_prints("git fsck --no-dangling; git log --format=%s topic",
+                           ["work", "loose", "packed", "base"])
+
+    @across_partition
     def test_bare_repository_that_is_removed_after_the_push(self):
         self.on(1, "mkdir w; cd w; repository; git clone -q --bare --no-local . ../r")
         yield

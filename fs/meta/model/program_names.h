@@ -30,6 +30,7 @@ inline constexpr ByteView kHeadName = "HEAD";
 inline constexpr ByteView kIndexName = "index";
 inline constexpr ByteView kIndexLockName = "index.lock";
 inline constexpr ByteView kPackedRefsName = "packed-refs";
+inline constexpr ByteView kGcPidName = "gc.pid";
 inline constexpr ByteView kSharedIndexPattern = "sharedindex.*";
 }  // namespace git
 

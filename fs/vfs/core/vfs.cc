@@ -32,6 +32,8 @@ constexpr env::JobKind kAbandonedJob{"close-abandoned",
                                      "finish the files that were open when the mount last ended"};
 constexpr env::JobKind kUnitsJob{"units", "settle databases that another machine has opened"};
 constexpr env::JobKind kHiddenPushesJob{"git-refs", "show pushed commits that a merge has hidden"};
+constexpr env::JobKind kPrunedObjectsJob{"pruned-objects",
+                                         "restore git objects that another machine has pruned"};
 constexpr env::JobKind kGroupsJob{"removed-groups", "restore repositories and databases that were removed while in use"};
 constexpr env::JobKind kQuotaJob{"quota", "update the usage of quotas"};
 constexpr env::JobKind kTrashJob{"trash", "expire files in the trash"};
@@ -296,6 +298,9 @@ Task<env::PassResult> VfsImpl::RunWork() {
     env::Job(options_.jobs, kUnitsJob).Report(ToJobStatus(settled), options_.work_interval_micros);
     const Errno restored = co_await groups_.Run();
     env::Job(options_.jobs, kGroupsJob).Report(ToJobStatus(restored), options_.work_interval_micros);
+    const Errno kept = co_await objects_.Run();
+    env::Job(options_.jobs, kPrunedObjectsJob)
+        .Report(ToJobStatus(kept), options_.work_interval_micros);
     const Errno shown = co_await pushes_.Settle();
     env::Job(options_.jobs, kHiddenPushesJob).Report(ToJobStatus(shown), options_.work_interval_micros);
     until_history_micros_ = co_await history_.RunUpkeep();

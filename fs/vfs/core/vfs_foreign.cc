@@ -58,7 +58,8 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   }
   if (client_->local_replica() != nullptr) {
     const bool has_removed_groups = groups_.Note(changes);
-    if (pushes_.Note(changes) || has_removed_groups) {
+    const bool has_git_work = objects_.Note(changes);
+    if (pushes_.Note(changes) || has_removed_groups || has_git_work) {
       worker_.RunNow();
     }
     on_demand_->OnChanges(changes);

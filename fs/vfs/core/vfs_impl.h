@@ -35,6 +35,7 @@
 #include "fs/vfs/gc/scheduled_sweep.h"
 #include "fs/vfs/history/group_restorer.h"
 #include "fs/vfs/history/history.h"
+#include "fs/vfs/history/object_keeper.h"
 #include "fs/vfs/history/room_making_client.h"
 #include "fs/vfs/tree/push_keeper.h"
 #include "fs/vfs/tree/quota_recounter.h"
@@ -266,6 +267,7 @@ class VfsImpl final : public Vfs {
   history::GroupRestorer groups_{{client_, &namespace_, &history_, &recorder_,
                                   options_.files.machine.substr(0, kMaxWriterBytes),
                                   options_.locks.warn}};
+  history::ObjectKeeper objects_{{client_, &git_files_, &history_, &recorder_}};
   UnitKeeper units_{UnitParts()};
   PushKeeper pushes_{{RewindClient(), env_.scheduler, &rewind_names_, files_.get(), &git_files_}};
   std::unique_ptr<OnDemand> on_demand_;

@@ -223,7 +223,10 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
     co_return outcome.error();
   }
   if (commits_lock) {  // the rename has happened, so this must not fail it
-    const Errno noted = co_await pushes_.AfterUpdate(*to_dir, new_name);
+    Errno noted = co_await pushes_.AfterUpdate(*to_dir, new_name);
+    if (noted.ok()) {
+      noted = co_await objects_.AfterUpdate(*to_dir, new_name);
+    }
     env::Job(options_.jobs, kPushJob).Report(ToJobStatus(noted), 0);
   }
   const EntryName old_entry{from_dir->ino, std::move(name)};
