@@ -54,6 +54,7 @@ class Node {
   client::Client* client() { return client_.get(); }
   engine::Db* db() { return db_.get(); }
   replication::LocalStore* store() { return &store_; }
+  void ReportDamageTo(env::JobBoard* jobs, env::JobKind kind) { store_.ReportDamageTo(jobs, kind); }
   const Identity& identity() const { return identity_; }
   replication::Primary::Stats GetCommitStats() const { return primary_->GetStats(); }
 

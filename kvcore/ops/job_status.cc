@@ -51,6 +51,10 @@ const char* AdviceFor(const env::JobState& job) {
     return "Start a machine that has them, restore them from a backup, or delete them; see "
            "doc/guides/lost-machines.md.";
   }
+  if (job.name == node::kLocalDamageJob.name) {
+    return "Check that machine's disk. Copy out the readable ones, unmount, and move the directory "
+           "`local` out of the data directory. A backup has the others.";
+  }
   if (job.name == node::kStoreDamageJob.name || job.name == journal::kSendJob.name) {
     return "Check that machine's disk. If the folder syncs with others, run `kvfs rebuild FOLDER` "
            "there; otherwise see doc/operations/recovery.md, \"Data is damaged\".";

@@ -85,6 +85,33 @@ class Rebuild(unittest.TestCase):
         self.assertLessEqual({f"unsent{i}" for i in (*range(1, 98), *range(103, 201))}, kept)
         self.machines.check_one_tree()
 
+    def test_unsent_file_whose_content_is_damaged_is_reported(self):
+        self.start(2)
+        self.machines.separate()
+        self.on(2, "head -c 1M /dev/urandom > unsent")
+        marker = self.machines.path(2, "unsent").read_bytes()[500_000:500_032]
+        self.kvfs("umount")
+        for blob in self.data.glob("*.blob"):
+            blob.write_bytes(blob.read_bytes().replace(marker, bytes(len(marker))))
+        self.machines.network.heal()
+        self.kvfs("rebuild", "--data", self.data)
+        eventually(lambda: self.assertIn("unsent", self.kvfs("missing", code=None)))
+        self.kvfs("status", code=2)
+
+    def test_damaged_local_store_needs_no_rebuild(self):
+        self.start(2)
+        self.on(2, "echo secret > d/.env")
+        self.machines.remount(2)
+        self.kvfs("umount")
+        for table in (self.data / "local").glob("*.sst"):
+            table.unlink()
+        said = self.kvfs("mount", "--data", self.data, code=1)
+        self.assertIn("move that directory away", said)
+        self.assertNotIn("kvfs rebuild", said)
+        (self.data / "local").rename(self.data.parent / "aside")
+        self.kvfs("mount", "--data", self.data)
+        self.assertEqual(self.tree(2), self.tree(1))
+
     def test_mounted_folder(self):
         self.start(2)
         expected = self.tree(2)

@@ -102,7 +102,8 @@ Status CheckRoomForRebuild(const std::string& data, env::FileSystem* files) {
   const std::string damaged = data + "/" + kDamagedName;
   KVFS_ASSIGN_OR_RETURN(const bool was_rebuilt, files->Exists(damaged));
   if (was_rebuilt) {
-    return Status::InvalidArgument("it was rebuilt before; check the disk, and delete " + damaged);
+    return Status::InvalidArgument("it was rebuilt before; check the disk, and move or delete " +
+                                   damaged + ", which may have the only copy of some files");
   }
   KVFS_ASSIGN_OR_RETURN(const auto names, StoreFiles(data, files));
   uint64_t bytes = 0;

@@ -173,9 +173,10 @@ Status Rebuild(const RebuildFlags& flags) {
   const bool is_copied = AwaitFirstCopy(places.data_directory, own.report().node().node_id());
   PrintLine(places.mountpoint + " is mounted on a new store" +
             (is_copied ? "" : "; the copying goes on in the background"));
-  PrintLine("it keeps the machine-local files, and the unsent changes that were readable");
-  PrintLine("when `kvfs sync` succeeds and your latest work is there, delete " +
-            places.data_directory + "/" + kDamagedName);
+  PrintLine("it keeps the machine-local files; what no other machine had may be lost");
+  PrintLine("keep " + places.data_directory + "/" + kDamagedName +
+            " until `kvfs sync` succeeds, `kvfs missing` lists no file, and you have checked your "
+            "latest work");
   return Status::Ok();
 }
 

@@ -37,8 +37,10 @@ void LossCheck::Start() {
     lost_[file.ino()].home = file.home();
   }
   lost_count_ = lost_.size();
-  // Among full machines a change arrives with its content, so a new mount has no cause for doubt.
-  checked_ = keepers.has_thin || !lost_.empty() ? stored.checked_keepers() : keepers.digest;
+  // Among full machines a change arrives with its content. That does not hold for the changes that
+  // a new store has from a damaged one.
+  const bool has_doubt = keepers.has_thin || !lost_.empty() || stored.checked_keepers() == 0;
+  checked_ = has_doubt ? stored.checked_keepers() : keepers.digest;
 }
 
 void LossCheck::Check(InodeRef file) {

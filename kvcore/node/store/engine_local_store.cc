@@ -86,16 +86,17 @@ void EngineLocalStore::RecordIfDamage(const Status& status) {
     const std::lock_guard lock(mutex_);
     if (key_damage_.ok()) {
       key_damage_ = status;
-      env::Job(jobs_, kStoreDamageJob).Report(key_damage_, 0);
+      env::Job(jobs_, damage_job_).Report(key_damage_, 0);
     }
   }
 }
 
-void EngineLocalStore::ReportDamageTo(env::JobBoard* jobs) {
+void EngineLocalStore::ReportDamageTo(env::JobBoard* jobs, env::JobKind kind) {
   const std::lock_guard lock(mutex_);
   jobs_ = jobs;
+  damage_job_ = kind;
   if (!key_damage_.ok()) {
-    env::Job(jobs_, kStoreDamageJob).Report(key_damage_, 0);
+    env::Job(jobs_, damage_job_).Report(key_damage_, 0);
   }
 }
 

@@ -13,6 +13,7 @@
 namespace kvfs::node {
 
 inline constexpr env::JobKind kStoreDamageJob{"store-damage", "read a part of its store"};
+inline constexpr env::JobKind kLocalDamageJob{"local-damage", "read some machine-local files"};
 
 class EngineLocalStore final : public replication::LocalStore {
  public:
@@ -40,7 +41,7 @@ class EngineLocalStore final : public replication::LocalStore {
   // not count.
   Status key_damage() const;
   // From now on, that damage shows as a failing job. `jobs` is borrowed.
-  void ReportDamageTo(env::JobBoard* jobs);
+  void ReportDamageTo(env::JobBoard* jobs, env::JobKind kind = kStoreDamageJob);
 
  private:
   class Scanner;
@@ -53,6 +54,7 @@ class EngineLocalStore final : public replication::LocalStore {
   mutable std::mutex mutex_;  // guards the next two
   Status key_damage_;
   env::JobBoard* jobs_ = nullptr;
+  env::JobKind damage_job_ = kStoreDamageJob;
 };
 
 }  // namespace kvfs::node

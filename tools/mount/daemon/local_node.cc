@@ -11,8 +11,13 @@ Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
   if (node_ == nullptr && (exists || may_create)) {
     auto opened = co_await node::Node::Open(options_, env_, directory_);
     if (!opened.ok()) {
-      const Status error =
+      Status error =
           opened.status().Annotate("cannot open the machine-local files in " + directory_);
+      if (error.code() == Code::kCorruption) {  // no rebuild can help, as no other machine has them
+        error = Status::IoError(error.message() +
+                                "; check the disk, move that directory away, and mount again. The "
+                                "shared files stay; restore the local ones from a backup");
+      }
       spdlog::error("{}", error.message());
       co_return error;
     }
@@ -21,6 +26,7 @@ Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
     // Build results must not crowd out the history of the shared files.
     constexpr uint64_t kMaxHistoryBytes = uint64_t{2} << 30;
     KVFS_CO_RETURN_IF_ERROR(node_->StartHistory(fs::FilesystemRules(), jobs_, kMaxHistoryBytes));
+    node_->ReportDamageTo(shown_jobs_, node::kLocalDamageJob);
   }
   co_return node_ == nullptr ? nullptr : node_->client();
 }

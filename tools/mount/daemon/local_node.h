@@ -11,8 +11,14 @@ namespace kvfs::tools {
 
 class LocalNode {
  public:
-  LocalNode(node::NodeOptions options, env::Env env, std::string directory, env::JobBoard* jobs)
-      : options_(std::move(options)), env_(env), directory_(std::move(directory)), jobs_(jobs) {}
+  // Its jobs run on `jobs`. Damage goes to `shown_jobs`, the board that `status` reads.
+  LocalNode(node::NodeOptions options, env::Env env, std::string directory, env::JobBoard* jobs,
+            env::JobBoard* shown_jobs)
+      : options_(std::move(options)),
+        env_(env),
+        directory_(std::move(directory)),
+        jobs_(jobs),
+        shown_jobs_(shown_jobs) {}
 
   // As fs::ShadowStore::Opener.
   Task<Result<client::Client*>> Open(bool may_create);
@@ -25,6 +31,7 @@ class LocalNode {
   const env::Env env_;
   const std::string directory_;
   env::JobBoard* const jobs_;
+  env::JobBoard* const shown_jobs_;
   std::unique_ptr<node::Node> node_;
   std::atomic<engine::Db*> db_{nullptr};
 };

@@ -436,8 +436,9 @@ class MountServiceImpl final : public MountService {
   }
 
   Status CreateSplitVfs(const fs::VfsOptions& shared) {
-    LocalNode* const node = &local_node_.emplace(ToNodeOptions(places_, options_), env_.env(),
-                                                 LocalStoreIn(places_.data_directory), &own_jobs_);
+    LocalNode* const node =
+        &local_node_.emplace(ToNodeOptions(places_, options_), env_.env(),
+                             LocalStoreIn(places_.data_directory), &own_jobs_, jobs());
     KVFS_RETURN_IF_ERROR(BlockingWait(node->Open(/*may_create=*/false)).status());
     // On a board of their own, local files wake none of the jobs that cause traffic.
     own_jobs_.scheduler()->AllowIdle();
@@ -829,6 +830,11 @@ Result<std::unique_ptr<MountService>> MountService::Start(const MountPlaces& pla
                               (may_have_peers
                                    ? "run `kvfs rebuild " + ShellWord(places.mountpoint) + "`"
                                    : "see doc/operations/recovery.md, \"Data is damaged\""));
+  }
+  if (started.code() == Code::kReadOnly && UsesSavedKeys(places.data_directory, options)) {
+    return Status::ReadOnly(started.message() +
+                            "; check the disk, and if the store is damaged, run " +
+                            "`kvfs rebuild " + ShellWord(places.mountpoint) + "`");
   }
   KVFS_RETURN_IF_ERROR(started);
   return std::unique_ptr<MountService>(std::move(service));
