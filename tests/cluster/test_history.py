@@ -219,13 +219,20 @@ class LocalFirst(OnAMount, unittest.TestCase):
         self.shell("kvfs local clean q")
         self.assertNotIn(".env", self.shell("kvfs history q"))
 
+    def test_local_files_return_in_a_directory_that_moves_back(self):
+        self.shell("echo '.env*' > .kvfsignore; mkdir -p p/old; echo 1 | tee p/old/.env1 > p/old/.env2")
+        then = moment()
+        self.shell("mv p/old p/new; echo 2 > p/new/.env1; rm p/new/.env2; kvfs local list .")
+        self.assertEqual(self.shell(f"kvfs rewind p --at {then} > /dev/null; cat p/old/.env?"), "1\n1\n")
+
     def test_versions_between_two_moments_take_no_space(self):
         self.shell("for i in $(seq 40); do head -c 1M /dev/urandom > f; done")
         self.machines.converge()
         for machine in (1, 2):
             def check():
                 kept = json.loads(self.machines.shell(machine, "", "kvfs status . --json"))["history"]
-                self.assertLess(kept["bytes"], (kept["entries"] + 3) << 20)
+                # A moment can fall into a save, and then has the old version and a part of the new.
+                self.assertLess(kept["bytes"], (2 * kept["entries"] + 3) << 20)
 
             time.sleep(2)  # for the jobs that release the former contents
             eventually(check)

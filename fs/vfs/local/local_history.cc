@@ -221,6 +221,8 @@ Task<Errno> LocalHistory::RewindShadow(const Mapping* mapping,
 }
 
 Task<Errno> LocalHistory::RewindBelow(const history::RewindRequest* request) {
+  const Errno followed = co_await follow_();  // the rewind may have moved directories back
+  KVFS_CO_RETURN_IF_ERROR(followed);
   KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf(request->path));
   if (mappings.empty()) {
     co_return Errno();

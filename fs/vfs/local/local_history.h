@@ -11,7 +11,9 @@ class LocalHistory {
  public:
   using History = history::History;
 
-  explicit LocalHistory(Border* border) : border_(border), shadows_(border->parts().shadows) {}
+  // `follow` brings the paths of the shadows up to date.
+  LocalHistory(Border* border, std::function<Task<Errno>()> follow)
+      : border_(border), shadows_(border->parts().shadows), follow_(std::move(follow)) {}
 
   // Takes over the period of the shared files' history.
   Task<Errno> FollowPeriod();
@@ -52,6 +54,7 @@ class LocalHistory {
 
   Border* const border_;
   ShadowStore* const shadows_;
+  const std::function<Task<Errno>()> follow_;
 };
 
 }  // namespace kvfs::fs

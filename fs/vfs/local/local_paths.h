@@ -94,7 +94,7 @@ class LocalPaths {
   env::BackgroundJob job_;
   SharedMatches shared_matches_;
   PathMover path_mover_;
-  LocalHistory history_{border_};
+  LocalHistory history_{border_, [this] { return Follow(); }};
   std::atomic<int64_t> pause_micros_{0};
   std::atomic<uint64_t> unions_{0};
   std::atomic<uint64_t> followed_unions_{0};
