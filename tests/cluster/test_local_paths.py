@@ -110,6 +110,10 @@ class LocalPaths(unittest.TestCase):
             self.assertEqual(harness.describe_tree(self.machines.path(1, copy), times=False), tree)
         self.machines.converge()
         self.assertEqual(self.on(2, "cd ../again; find . | sort"), ".\n./link\n./sub\n./sub/plain\n")
+        self.on(1, "kvfs-admin backup secrets/deep ../../backup --name z")
+        self.on(1, "kvfs-admin restore ../../backup ../deep --name z; cmp ../deep/key secrets/deep/key")
+        self.machines.converge()
+        self.assertEqual(self.on(2, "ls ../deep"), "")
 
     def test_backup_keeps_a_hidden_database_apart_from_the_local_one(self):
         self.on(1, "echo local > db; kvfs local take db")

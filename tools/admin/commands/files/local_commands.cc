@@ -79,7 +79,7 @@ void PrintLocalMove(const std::string& path, const admin::LocalMove& move, bool 
             (takes ? "machine-local." : "shared."));
   if (takes) {
     PrintLine("The other machines " + verb + " lose it: " + amount + ".");
-    PrintLine("A local file has one copy, and no backup. `kvfs local share` moves it back.");
+    PrintLine("A local file has one copy. `kvfs local share` moves it back.");
     return;
   }
   PrintLine("The other machines " + verb + " get it, and lose nothing: " + amount + ".");

@@ -10,6 +10,7 @@
 
 #include "fs/meta/model/groups.h"
 #include "fs/meta/model/types.h"
+#include "fs/vfs/local/local_numbers.h"
 #include "tools/admin/commands/files/copy_commands.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
@@ -35,6 +36,25 @@ Result<Source::File> ParseSourceFile(const admin::StillTreeResponse::Entry& list
     xattrs.erase(std::remove_if(xattrs.begin(), xattrs.end(), is_trusted), xattrs.end());
   }
   return file;
+}
+
+struct SharedAncestor {
+  std::string path;
+  fs::Ino ino = 0;
+};
+
+// Returns `path` itself unless that is machine-local.
+Result<SharedAncestor> FindSharedAncestor(std::string path) {
+  while (true) {
+    struct stat attr {};
+    if (stat(path.c_str(), &attr) != 0) {
+      return ErrnoStatus("cannot read " + path, errno);
+    }
+    if (!fs::IsLocalIno(attr.st_ino)) {
+      return SharedAncestor{std::move(path), attr.st_ino};
+    }
+    path.resize(path.rfind('/'));
+  }
 }
 
 // Renames the shared files that the `local` names hide. A database keeps its companions, since
@@ -68,14 +88,24 @@ Result<std::unique_ptr<MountSource>> MountSource::Hold(const std::string& data,
   std::unique_ptr<MountSource> source(new MountSource(data, path));
   StillTreeRequest question;
   question.set_action(StillTreeRequest::TAKE_MOMENT);
-  question.set_path(PathInMount(path));
+  KVFS_ASSIGN_OR_RETURN(const SharedAncestor shared, FindSharedAncestor(path));
+  question.set_path(PathInMount(shared.path));
   KVFS_ASSIGN_OR_RETURN(const auto held, source->AskAbout({}, question));
   source->moment_ = held.moment();
   source->left_out_.insert(held.left_out().begin(), held.left_out().end());
-  if (held.moment() == 0) {
-    KVFS_RETURN_IF_ERROR(source->TakeSnapshot());
-  } else {
+  if (held.moment() != 0) {
     KVFS_RETURN_IF_ERROR(source->HoldLocalFiles());
+  }
+  if (shared.path != path) {
+    if (source->local_moment_ == 0) {
+      return Status::InvalidArgument(
+          path +
+          " is machine-local, and so can be backed up only from history; turn that on with "
+          "`kvfs history --keep 7d`, or free some space");
+    }
+    source->local_top_ = "/" + std::to_string(shared.ino) + path.substr(shared.path.size());
+  } else if (held.moment() == 0) {
+    KVFS_RETURN_IF_ERROR(source->TakeSnapshot());
   }
   return source;
 }
@@ -161,12 +191,21 @@ Status MountSource::CheckAccess(const File& file) const {
 Result<Source::File> MountSource::Top() {
   StillTreeRequest question;
   question.set_action(StillTreeRequest::FIND);
-  question.set_path(PathInMount(top_));
-  KVFS_ASSIGN_OR_RETURN(const auto found, AskAbout({}, question));
+  const bool is_local = !local_top_.empty();
+  question.set_path(is_local ? local_top_ : PathInMount(top_));
+  KVFS_ASSIGN_OR_RETURN(const auto found, AskAbout({.is_local = is_local}, question));
   if (found.entries_size() != 1) {
     return Status::IoError("the daemon sent no entry for " + path_);
   }
-  return ParseSourceFile(found.entries(0));
+  KVFS_ASSIGN_OR_RETURN(File top, ParseSourceFile(found.entries(0)));
+  if (!S_ISDIR(top.entry.mode())) {
+    return ErrnoStatus("cannot back up " + path_, ENOTDIR);
+  }
+  top.is_local = is_local;
+  if (is_local) {
+    local_names_.insert(top.path);
+  }
+  return top;
 }
 
 Result<std::vector<Source::File>> MountSource::ListStored(const File& directory) {
@@ -206,6 +245,9 @@ Result<std::vector<Source::File>> MountSource::List(const File& directory) {
   }
   for (File& file : files) {
     file.path = directory.path + "/" + file.entry.name();
+    if (directory.is_local && directory.path.empty()) {  // the target of a restore may be shared
+      file.entry.set_is_local(true);
+    }
   }
   return files;
 }

@@ -51,6 +51,7 @@ class MountSource final : public Source {
   std::string top_;  // `path_`, or the snapshot
   int64_t moment_ = 0;
   int64_t local_moment_ = 0;
+  std::string local_top_;                // the path in the local store, if `path_` is machine-local
   std::map<std::string, File> shadows_;  // by the decimal inode number of their shared directory
   std::set<std::string> local_names_;    // as paths
   std::set<uint64_t> left_out_;
