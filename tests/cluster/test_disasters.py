@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import time
 
-from cluster_harness import binary, run, wait_for, write
+from cluster_harness import CONTINUE, binary, run, wait_for, write
 import harness
 from network import Network
 from operated_cluster import OperatedCluster, contents, fill
@@ -32,9 +32,10 @@ class Disasters(OperatedCluster):
                                   for node in (1, 2, 3, 4)})
         strong = self.make_strong()
         self.assertIn("nothing has to be forced", self.recover("yes\n").stdout)
+        continuing = self.cluster.mount("continuing", options=CONTINUE)
         for node in (3, 4):
             self.cluster.kill(node)
-        write(os.path.join(self.mount.path, "dir0", "meanwhile"), "without a quorum")
+        write(os.path.join(continuing.path, "dir0", "meanwhile"), "without a quorum")
 
         plan = self.ask(1, "recover", "--dry-run")
         self.assertEqual((plan["applied"], plan["lost"], plan["partitions_lost"]), (False, [3, 4], 0))

@@ -45,7 +45,7 @@ class DryRun(Folders):
         self.kvfs(1, "adopt")
         token = self.token()
         for machine in (1, 2):
-            self.shell(machine, PROGRAMS + f"level db key{machine}; crash a.db")
+            self.shell(machine, PROGRAMS + f"level db key{machine}" + "; crash a.db" * machine)
         said = self.kvfs(2, "join", "--adopt", "--dry-run", token)
         self.assertIn("would keep both versions of 2 files:\n  a.db\n  db\n", said)
         self.assertNotIn("bring back", said)

@@ -124,7 +124,7 @@ class Node(unittest.TestCase):
         cluster = cluster_harness.Cluster()
         self.addCleanup(cluster.close)
         cluster.start_all().wait_until_all_count()
-        root = Path(cluster.mount().path)
+        root = Path(cluster.mount(options=cluster_harness.CONTINUE).path)
         (root / "agreed").write_text("agreed" * 9999)
         cluster.admin(1, "wait-converged")
         for node in 2, 3:

@@ -1,10 +1,8 @@
 #include "fs/vfs/admin/still_tree.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include <algorithm>
 
+#include "fs/meta/model/posix.h"
 #include "fs/meta/namespace/paths.h"
 
 namespace kvfs::fs {

@@ -1,7 +1,7 @@
 #include "fs/vfs/file/chunk_reader.h"
 
 #include <deque>
-#include <unistd.h>
+#include "fs/meta/model/posix.h"
 
 namespace kvfs::fs {
 namespace {
