@@ -35,6 +35,7 @@ class Outbox {
   std::optional<Outgoing> Pop(int64_t now_micros);
   void PutBack(Outgoing message);  // what Pop gave could not be sent now
   uint64_t expired() const { return expired_; }
+  bool empty() const { return messages_.empty(); }
   size_t bytes() const { return bytes_; }
 
  private:

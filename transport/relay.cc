@@ -24,6 +24,10 @@ std::vector<env::NodeId> DecodeNodes(ByteView bytes) {
   return nodes;
 }
 
+env::NodeId DecodeReceiver(ByteView bytes) {
+  return bytes.size() == sizeof(env::NodeId) ? DecodeFixed64(bytes.data()) : 0;
+}
+
 std::map<env::NodeId, std::vector<env::NodeId>> PlanOffers(const std::vector<DirectPeer>& peers) {
   std::map<env::NodeId, std::vector<env::NodeId>> offers;
   for (const DirectPeer& hidden : peers) {

@@ -1,5 +1,5 @@
-// The bus's own messages, with which two nodes that cannot connect to each other talk through a
-// third (doc/formats/wire.md). Pure functions.
+// The bus's own messages, with which a node or client talks through a node to one that it cannot
+// connect to (doc/formats/wire.md). Pure functions.
 #pragma once
 
 #include <map>
@@ -20,6 +20,9 @@ inline constexpr uint16_t kRelayedType = 6;
 Bytes EncodeNodes(const std::vector<env::NodeId>& nodes);
 // Returns nothing if the bytes are malformed or name a client.
 std::vector<env::NodeId> DecodeNodes(ByteView bytes);
+
+// Returns the receiver that a message of type kRelayedType names, or 0 if it is malformed.
+env::NodeId DecodeReceiver(ByteView bytes);
 
 // A peer that this node can send to directly.
 struct DirectPeer {

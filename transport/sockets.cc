@@ -430,10 +430,10 @@ void Sockets::SendOver(const std::shared_ptr<Line>& line, const LinkKey& key) {
     SendOver(current, key);
     return;
   }
-  if (router_ == nullptr || key.node == 0 || (line != nullptr && IsConnected(key))) {
+  if (key.node == 0 || (line != nullptr && IsConnected(key))) {
     return;
   }
-  {
+  if (router_ != nullptr) {
     const std::lock_guard lock(router_->mutex);
     const bool is_visiting = FlushVisitor(key);
     LeaveInput(router_);
@@ -587,8 +587,12 @@ void Sockets::Deliver(env::Message message, Inbox::Where where) {
     TakeTwinMessage(message);
     return;
   }
-  if (message.type == kRelayOfferType || message.type == kRelayedType) {
-    std::optional<env::Message> inner = TakeRelayMessage(std::move(message));
+  if (message.type == kRelayOfferType) {
+    TakeRelayOffer(message);
+    return;
+  }
+  if (message.type == kRelayedType) {
+    std::optional<env::Message> inner = TakeRelayedMessage(std::move(message));
     if (!inner.has_value()) {
       return;
     }

@@ -153,9 +153,12 @@ class Sockets {
   FrameHeader OwnHeader(env::Lane lane, uint16_t type) const;
   void SendOwn(env::NodeId to, env::Lane lane, Outgoing message);
   void OfferRelay(const std::vector<DirectPeer>& peers);
+  // Returns a connected node that may forward a client's messages to `node`, or 0.
+  env::NodeId ChooseProxy(env::NodeId node);
   void FlushThroughRelay(const LinkKey& key);
-  // Returns the message inside, if there is one for this node.
-  std::optional<env::Message> TakeRelayMessage(env::Message message);
+  void TakeRelayOffer(const env::Message& message);
+  // Returns the message inside, if it is for this process.
+  std::optional<env::Message> TakeRelayedMessage(env::Message message);
 
   // ---- sockets_twins.cc ----
   Outgoing TwinOutgoing(uint16_t type, const TwinMessage& message) const;
@@ -179,6 +182,7 @@ class Sockets {
   std::atomic<bool> stopping_{false};
   std::atomic<int> busy_{0};  // threads that carry something out
   std::atomic<bool> has_resolved_{false};
+  std::atomic<size_t> proxy_turn_{0};
   std::mutex ticking_;                        // held while the tick changes its pace; innermost
   std::atomic<bool> may_tick_slowly_{false};  // nothing was sent since the last tick began
   bool ticks_slowly_ = false;

@@ -269,8 +269,29 @@ void Sockets::OfferRelay(const std::vector<DirectPeer>& peers) {
   }
 }
 
+// A client gets no offers. It tries the nodes in turn, and keeps to one that brings answers.
+env::NodeId Sockets::ChooseProxy(env::NodeId node) {
+  const auto is_connected = [this](env::NodeId one) {
+    return one != 0 && IsConnected({.node = one, .address = {}});
+  };
+  if (const env::NodeId proven = switchboard_->RelayOf(node); is_connected(proven)) {
+    return proven;
+  }
+  std::vector<env::NodeId> connected;
+  for (const auto& [key, endpoint] : DialledEndpoints()) {
+    if (key.node != node && is_connected(key.node)) {
+      connected.push_back(key.node);
+    }
+  }
+  return connected.empty() ? 0 : connected[proxy_turn_++ % connected.size()];
+}
+
 void Sockets::FlushThroughRelay(const LinkKey& key) {
-  const env::NodeId relay = switchboard_->RelayOf(key.node);
+  if (!switchboard_->HasQueued(key)) {
+    return;
+  }
+  const env::NodeId relay =
+      router_ == nullptr ? ChooseProxy(key.node) : switchboard_->RelayOf(key.node);
   for (int i = 0; i < env::kLaneCount && relay != 0; ++i) {
     const auto lane = static_cast<env::Lane>(i);
     while (auto message = switchboard_->Pop(key, lane, clock_->MonotonicMicros())) {
@@ -287,26 +308,30 @@ void Sockets::FlushThroughRelay(const LinkKey& key) {
   }
 }
 
-std::optional<env::Message> Sockets::TakeRelayMessage(env::Message message) {
+void Sockets::TakeRelayOffer(const env::Message& message) {
   const std::vector<env::NodeId> nodes = DecodeNodes(message.header);
   if (router_ == nullptr || !IsNode(message.from) || nodes.empty()) {
     switchboard_->Count(&BusStats::malformed);
-    return std::nullopt;
+    return;
   }
-  if (message.type == kRelayOfferType) {
-    switchboard_->NoteRelay(message.from, nodes);
-    return std::nullopt;
-  }
+  switchboard_->NoteRelay(message.from, nodes);
+}
+
+std::optional<env::Message> Sockets::TakeRelayedMessage(env::Message message) {
+  const env::NodeId receiver = DecodeReceiver(message.header);
   const std::vector<ByteView> parts(message.data.begin(), message.data.end());
   const auto inner = DecodeHeader(parts, options_.cluster);
-  if (!inner.ok() || !IsNode(inner->sender)) {
+  const bool is_for_self = receiver == options_.self;
+  const bool is_client = router_ == nullptr;
+  if (receiver == 0 || !inner.ok() || !(IsNode(inner->sender) || IsNode(receiver)) ||
+      (is_client && !is_for_self)) {
     switchboard_->Count(&BusStats::malformed);
     return std::nullopt;
   }
-  // A node forwards only what it got from the author. The receiver trusts it to, and checks that
-  // it still accepts that author.
-  const bool is_for_self = nodes[0] == options_.self;
-  if (is_for_self ? !switchboard_->IsAllowed(inner->sender) : inner->sender != message.from) {
+  // A node forwards only what it got from the author, and nothing of a guest. The receiver trusts
+  // it to, and checks that it still accepts that author. A client has no list of keys.
+  const bool has_right_carrier = is_for_self ? IsNode(message.from) : inner->sender == message.from;
+  if (!has_right_carrier || (!is_client && !switchboard_->IsAllowed(inner->sender))) {
     switchboard_->Count(&BusStats::impostors);
     return std::nullopt;
   }
@@ -314,10 +339,13 @@ std::optional<env::Message> Sockets::TakeRelayMessage(env::Message message) {
     switchboard_->HeardThrough(message.from, inner->sender);
     return ToMessage(*inner, parts);
   }
+  if (switchboard_->is_paused()) {
+    return std::nullopt;
+  }
   const int64_t lifetime =
       inner->remaining_millis == 0 ? options_.send_micros : int64_t{inner->remaining_millis} * 1000;
-  SendOwn(nodes[0], message.lane,
-          Wrap(OwnHeader(message.lane, kRelayedType), nodes[0], std::move(message.data),
+  SendOwn(receiver, message.lane,
+          Wrap(OwnHeader(message.lane, kRelayedType), receiver, std::move(message.data),
                clock_->MonotonicMicros() + lifetime));
   return std::nullopt;
 }

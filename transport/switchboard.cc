@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "transport/frame.h"
 
 namespace kvfs::transport {
 namespace {
@@ -280,6 +281,12 @@ std::optional<Outgoing> Switchboard::Pop(const LinkKey& key, env::Lane lane, int
   return message;
 }
 
+bool Switchboard::HasQueued(const LinkKey& key) const {
+  const std::lock_guard lock(mutex_);
+  const auto at = links_.find(key);
+  return at != links_.end() && !std::ranges::all_of(at->second.outboxes, &Outbox::empty);
+}
+
 void Switchboard::PutBack(const LinkKey& key, env::Lane lane, Outgoing message) {
   const std::lock_guard lock(mutex_);
   if (const auto at = links_.find(key); at != links_.end()) {
@@ -321,6 +328,9 @@ void Switchboard::HeardThrough(env::NodeId relay, env::NodeId node) {
   Link* const link = LinkOfSender(node);
   link->relay = relay;
   link->relay_ticks = kOfferTicks;
+  if (!IsNode(node)) {  // a client uses a proxy only when it has lost its own connection
+    link->routing_id.clear();
+  }
 }
 
 void Switchboard::Visited(env::NodeId node, const Bytes& routing_id, int64_t now_micros) {
@@ -456,8 +466,11 @@ env::NodeId Switchboard::RelayOf(env::NodeId node) const {
 
 bool Switchboard::IsAllowed(env::NodeId node) const {
   const std::lock_guard lock(mutex_);
-  return options_.keys == nullptr ||
-         std::ranges::any_of(allowed_, [node](const auto& key) { return key.second == node; });
+  const auto is_its_key = [node](const auto& key) {
+    return IsNode(node) ? key.second == node
+                        : ClientNumber(key.first, 0) == (node & ~uint64_t{UINT32_MAX});
+  };
+  return options_.keys == nullptr || std::ranges::any_of(allowed_, is_its_key);
 }
 
 std::optional<env::NodeId> Switchboard::NodeOfKey(const PublicKey& key) const {

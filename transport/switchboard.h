@@ -70,6 +70,7 @@ class Switchboard {
   std::optional<Connection> ConnectionOf(const LinkKey& key) const;
   // The next message of a lane that is still of use.
   std::optional<Outgoing> Pop(const LinkKey& key, env::Lane lane, int64_t now_micros);
+  bool HasQueued(const LinkKey& key) const;
   void PutBack(const LinkKey& key, env::Lane lane, Outgoing message);
   // Queues a message of the bus itself, to which no answer is expected. Returns whether it did.
   bool PushOwn(env::NodeId node, env::Lane lane, Outgoing message, int64_t now_micros);
@@ -92,9 +93,9 @@ class Switchboard {
   void NoteRelay(env::NodeId relay, const std::vector<env::NodeId>& nodes);
   // Notes a forwarded message, so that it can be answered before gossip has introduced its sender.
   void HeardThrough(env::NodeId relay, env::NodeId node);
-  // Returns a node that has lately offered to forward to `node`, or 0.
+  // Returns a node that has lately offered to forward to `node`, or has forwarded from it, or 0.
   env::NodeId RelayOf(env::NodeId node) const;
-  // Whether the node has an allowed key, or needs none.
+  // Whether the node or client has an allowed key, or needs none.
   bool IsAllowed(env::NodeId node) const;
   // Whether who was let in as this user (UserIdOf) has been shut out since.
   bool IsRevoked(const Bytes& user_id) const;

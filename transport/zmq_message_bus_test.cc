@@ -1064,6 +1064,53 @@ TEST_F(BehindNat, RemovedKeyIsNotHeardThroughTheRelay) {
   EXPECT_EQ(node(3).Count(), 0);
 }
 
+// A client can connect to node 1 alone.
+class ThroughProxy : public ::testing::Test {
+ protected:
+  ThroughProxy() {
+    proxy_->SetPeer(2, far_.address(two_.keys->public_key));
+    client_->SetPeer(1, proxy_.address(one_.keys->public_key));
+    client_->SetPeer(2, {kNowhere, two_.keys->public_key});
+  }
+  BusOptions ClientOptions() const {
+    BusOptions options = user_.Options(number_, {});
+    options.listen = "";
+    return options;
+  }
+
+  World world_;
+  const Keyed one_;
+  const Keyed two_;
+  const Keyed user_;
+  std::map<PublicKey, env::NodeId> allowed_{
+      {one_.keys->public_key, 1}, {two_.keys->public_key, 2}, {user_.keys->public_key, kClientKey}};
+  const env::NodeId number_ = ClientNumber(user_.keys->public_key, 5);
+  Node proxy_{&world_, one_.Options(1, allowed_)};
+  Node far_{&world_, two_.Options(2, allowed_)};
+  Node client_{&world_, ClientOptions()};
+};
+
+TEST_F(ThroughProxy, ClientIsHeardUnderItsOwnNumberAndAnswered) {
+  far_->SetPeer(1, proxy_.address(one_.keys->public_key));
+  ASSERT_TRUE(Reaches(&client_, &far_, To(2, 7)));
+  EXPECT_EQ(far_.WaitFor(7)->from, number_);
+  ASSERT_TRUE(far_->Send(To(number_, 8)).ok());
+  const auto answer = client_.WaitFor(8);
+  ASSERT_TRUE(answer);
+  EXPECT_EQ(answer->from, 2U);
+}
+
+TEST_F(ThroughProxy, RemovedKeyIsNotHeard) {
+  allowed_.erase(user_.keys->public_key);
+  far_->SetAllowed(allowed_);
+  EXPECT_TRUE(Eventually([&] {
+    (void)client_->Send(To(2, 7)).ok();
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    return far_->GetStats().impostors > 0;
+  }));
+  EXPECT_EQ(far_.Count(), 0);
+}
+
 TEST(PlanOffers, ConnectsOnlyPairsWithANodeThatAcceptsNoConnections) {
   using Offers = std::map<env::NodeId, std::vector<env::NodeId>>;
   EXPECT_EQ(PlanOffers({{2, false}, {3, false}}), Offers());
