@@ -200,7 +200,8 @@ class Commands {
   }
 
   void AddPlanOptions(CLI::App* sub) {
-    sub->add_option("--add", plan_.add, "Add nodes, each as NODE[/zone=NAME][/weight=NUMBER]")
+    sub->add_option("--add", plan_.add,
+                    "Add nodes, each as NODE[/zone=NAME][/weight=NUMBER][/role=witness]")
         ->type_name("NODE...");
     sub->add_option("--set", plan_.set, "Change the zone or weight of nodes, written as for --add")
         ->type_name("NODE...");

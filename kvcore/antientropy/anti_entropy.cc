@@ -78,6 +78,13 @@ AntiEntropy::Progress AntiEntropy::GetProgress() const {
   return progress_;
 }
 
+RefillMeter::Estimate AntiEntropy::GetRefill() const {
+  const Result<bool> may_lack = parts_.store->Contains(MayLackChunksKey());
+  const std::lock_guard lock(mutex_);
+  return may_lack.ok() && !*may_lack ? RefillMeter::Estimate()
+                                     : refill_.Get(parts_.clock->MonotonicMicros());
+}
+
 void AntiEntropy::NoteProgress(Step step, size_t done, size_t found, const Round& round) {
   const double of_step = found == 0 ? 0 : static_cast<double>(done) / static_cast<double>(found);
   const std::lock_guard lock(mutex_);
@@ -116,6 +123,14 @@ Task<AntiEntropy::Round> AntiEntropy::RunRound() {
   Round round;
   const auto shared = Shared(Tree::kKeys);
   const auto shared_chunks = Shared(Tree::kChunks);
+  std::set<uint32_t> with_chunks;
+  for (const auto& [peer, partitions] : shared_chunks) {
+    with_chunks.insert(partitions.begin(), partitions.end());
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    refill_.BeginRound(with_chunks.size());
+  }
   Step step{.number = 0, .of = 2 * shared.size()};
   for (const auto& [peer, partitions] : shared) {
     const Status keys = co_await CompareTree(peer, Tree::kKeys, &partitions, step, &round);
@@ -154,6 +169,10 @@ Task<void> AntiEntropy::CopyInBulk(const std::set<replication::ChunkId>* chunks,
   order.on_batch = [&](uint64_t copied, uint64_t /*bytes*/) -> Task<Status> {
     const std::lock_guard lock(counting);
     round->healed += copied;
+    {
+      const std::lock_guard metering(mutex_);
+      refill_.NoteFetched(copied);
+    }
     NoteProgress(step, done += copied, chunks->size(), *round);
     co_return job_.is_stopping() || parts_.placement->Version() != version
         ? Status::Unavailable("the copy was interrupted")
@@ -178,6 +197,10 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
   KVFS_CO_ASSIGN_OR_RETURN(
       const Differences first,
       co_await exchange.Compare(peer, tree, *partitions, options_.partition_bits));
+  if (tree == Tree::kChunks) {
+    const std::lock_guard lock(mutex_);
+    refill_.NoteMissing(first.chunks.size(), *partitions, parts_.clock->MonotonicMicros());
+  }
   const std::vector<uint16_t> places = PlacesOf(first);
   if (places.empty()) {
     co_return Status::Ok();
@@ -230,6 +253,8 @@ Task<Status> AntiEntropy::CompareTree(env::NodeId peer, Tree tree,
         round->healed += healed.ok() && *healed ? 1 : 0;
         round->failed += healed.ok() ? 0 : 1;
         env::KeepWorst(&round->error, healed.status());
+        const std::lock_guard lock(mutex_);
+        refill_.NoteFetched(healed.ok() ? 1 : 0);
       }
     }
   }

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kvcore/antientropy/exchange.h"
+#include "kvcore/antientropy/refill_meter.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/background_job.h"
 #include "kvcore/env/clock.h"
@@ -95,6 +96,8 @@ class AntiEntropy {
     Round round;
   };
   Progress GetProgress() const;
+  // Returns no missing chunks unless the store has MayLackChunksKey().
+  RefillMeter::Estimate GetRefill() const;
 
  private:
   // Of a round: one tree at one peer.
@@ -119,9 +122,10 @@ class AntiEntropy {
   const AntiEntropyOptions options_;
   const Parts parts_;
   env::AsyncMutex comparing_;  // one round at a time
-  mutable std::mutex mutex_;   // guards the two below
+  mutable std::mutex mutex_;   // guards the three below
   Counts counts_;
   Progress progress_;
+  RefillMeter refill_;
   bool has_healed_ = false;  // in the latest pass; only the job uses it
   env::BackgroundJob job_{parts_.scheduler, options_.jobs, JobSpec()};
 };

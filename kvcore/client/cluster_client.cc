@@ -42,6 +42,7 @@ ChunkClientOptions ChunksOf(const ClusterClientOptions& options) {
   ChunkClientOptions chunks = options.chunks;
   chunks.partition_bits = options.partition_bits;
   chunks.level = options.write_level;
+  chunks.awaits_second_site = options.refuses_changes;
   chunks.datacentre = options.coordinator.datacentre;
   chunks.local_node = options.coordinator.local_node;
   return chunks;
@@ -422,7 +423,12 @@ Task<Result<std::vector<WorkItem>>> ClusterClient::DueWork(int64_t now_millis, u
 }
 
 Task<Result<SpaceInfo>> ClusterClient::Space() {
-  const auto answers = co_await AskAll(parts_.nodes(), Method::kSpace);
+  std::vector<env::NodeId> full = parts_.nodes();
+  std::erase_if(full, [this](env::NodeId node) { return parts_.placement->IsThin(node); });
+  if (full.empty()) {  // the only full member is changing
+    full = parts_.nodes();
+  }
+  const auto answers = co_await AskAll(std::move(full), Method::kSpace);
   SpaceInfo space;
   Status last;
   uint64_t answered = 0;
@@ -441,7 +447,8 @@ Task<Result<SpaceInfo>> ClusterClient::Space() {
   }
   // A node that is away counts as the others do: files do not grow because it is.
   const uint64_t nodes = answers.size();
-  const uint64_t replicas = std::min<uint64_t>(options_.replicas, nodes);
+  const uint64_t copies = parts_.placement->ChunkElectorateOf(0).sets.back().size();
+  const uint64_t replicas = std::clamp<uint64_t>(copies, 1, nodes);
   for (uint64_t* bytes : {&space.total_bytes, &space.available_bytes}) {
     *bytes = *bytes / answered * nodes / replicas;
   }

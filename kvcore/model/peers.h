@@ -56,7 +56,7 @@ enum class Method : uint8_t {
 
 // What may be passed on: it is the same for all homes, and does no harm if it comes twice.
 constexpr bool IsRelayed(Method method) {
-  return method == Method::kApply || method == Method::kPutChunk;
+  return method == Method::kApply || method == Method::kPutChunk || method == Method::kSpace;
 }
 
 class Peers {

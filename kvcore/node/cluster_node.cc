@@ -166,6 +166,19 @@ Status ClusterNode::MarkAsNew() {
   return store_.Apply(std::move(writes), {}).status();
 }
 
+Bytes MayHaveLostContentKey() { return NodeLocalKey("check-content"); }
+
+Status ClusterNode::NoteRecoveredKey() {
+  if (!is_new_ || has_noted_recovery_) {
+    return Status::Ok();
+  }
+  std::vector<replication::StoreWrite> writes(1);
+  writes[0].key = MayHaveLostContentKey();
+  KVFS_RETURN_IF_ERROR(store_.Apply(std::move(writes), {}).status());
+  has_noted_recovery_ = true;
+  return Status::Ok();
+}
+
 Status ClusterNode::MarkAsOutdated() {
   std::vector<replication::StoreWrite> writes(1);
   writes[0].key = antientropy::MayLackChunksKey();
@@ -193,6 +206,7 @@ Task<Status> ClusterNode::RequireRecovery(ring::RingView view) {
   }
   std::vector<replication::StoreWrite> writes(1);
   writes[0].key = antientropy::MayLackChunksKey();
+  writes.emplace_back().key = MayHaveLostContentKey();
   co_return store_.Apply(std::move(writes), {}).status();  // durable when the layout is
 }
 
@@ -298,6 +312,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
   }
   CreateAntiEntropy();
   CreateRebalancing();
+  CreateAbsenceKeeper();
   CreateRebuilder();
   StartRouter();  // requests arrive from here on, so all that serves them must exist
   StartJobs();
@@ -452,6 +467,7 @@ void ClusterNode::CreateRebuilder() {
   rebuild.jobs = &jobs_;
   rebuild.window = &window_;
   rebuild.self = options_.self;
+  rebuild.before_fetch = [this] { return NoteRecoveredKey(); };
   rebuilder_ = std::make_unique<replication::Rebuilder>(rebuild, &*placement_, &replica_->store,
                                                         &replica_->transfer, rpc_.get(),
                                                         env_.random, env_.scheduler);
@@ -468,6 +484,7 @@ void ClusterNode::StartJobs() {
   chunk_hints_->Start();
   journal_->Start();
   former_homes_->Start();
+  absences_->Start();
   if (access_ != nullptr) {
     access_->Start();
     roster_keeper_->Start();
@@ -711,6 +728,21 @@ void ClusterNode::CreateRebalancing() {
   }
 }
 
+void ClusterNode::CreateAbsenceKeeper() {
+  absences_ = std::make_unique<AbsenceKeeper>(
+      AbsenceKeeper::Parts{.self = options_.self,
+                           .dead_micros = options_.rebuild_after_micros,
+                           .layouts = keeper_.get(),
+                           .placement = &*placement_,
+                           .peers = rpc_.get(),
+                           .clock = env_.clock,
+                           .scheduler = env_.scheduler,
+                           .jobs = &jobs_,
+                           // With a journal, every full member has everything already.
+                           .view = [this] { return journal_->is_enabled() ? nullptr : view(); },
+                           .stored_bytes = [this] { return db_->GetStats().DiskBytes(); }});
+}
+
 replication::pb::TransfersReply ClusterNode::Transfers() const {
   auto progress = mover_->Progress();
   progress.set_to_erase(eraser_->left());
@@ -851,6 +883,7 @@ Task<void> ClusterNode::Stop() {
     Task<void> mover = mover_->Close();
     Task<void> eraser = eraser_->Close();
     Task<void> former_homes = former_homes_->Close();
+    Task<void> absences = absences_->Close();
     Task<void> access = CloseAccess();
     Task<void> journal = journal_->Close();
     co_await rpc_->Close();
@@ -868,6 +901,7 @@ Task<void> ClusterNode::Stop() {
     co_await mover;
     co_await eraser;
     co_await former_homes;
+    co_await absences;
     co_await access;
   }
   co_await gossip;

@@ -26,6 +26,7 @@
 #include "kvcore/node/rpc/rpc.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/node/store/identity.h"
+#include "kvcore/node/topology/absence_keeper.h"
 #include "kvcore/node/topology/eraser.h"
 #include "kvcore/node/topology/former_homes.h"
 #include "kvcore/node/topology/gossip.h"
@@ -79,6 +80,8 @@ struct ClusterNodeOptions {
   MoverOptions mover;    // self and partition_bits are the node's
   EraserOptions eraser;  // the same
   FormerHomesOptions former_homes;
+  // How long a member is dead before its copies are rebuilt on the others; 0: they never are.
+  int64_t rebuild_after_micros = 900'000'000;
   // Who is there; without an AddressBook the node takes no part in finding that out, and everybody
   // is taken for alive.
   GossipOptions gossip;
@@ -93,6 +96,10 @@ struct ClusterNodeOptions {
   int64_t tidy_micros = 60'000'000;
   env::JobBoard::Logger log_job{};  // may be empty
 };
+
+// A note of a store that has replaced a lost one, or has survived the loss of a majority. All
+// copies of a chunk may be gone then, which only a walk over the files can tell.
+Bytes MayHaveLostContentKey();
 
 class ClusterNode {
  public:
@@ -192,6 +199,8 @@ class ClusterNode {
   Status MarkAsNew();
   // Says of a copy of a store that it may be older than what the node has acknowledged.
   Status MarkAsOutdated();
+  // A new store that has keys to recover is not that of a new cluster.
+  Status NoteRecoveredKey();
   // Lost nodes may have held the only majority of a write, so all replicas of `view` must compare.
   Task<Status> RequireRecovery(ring::RingView view);
   Task<Status> DiscardKeys(uint32_t partition);
@@ -205,6 +214,7 @@ class ClusterNode {
   void TellWatchers(const journal::TreePlan& plan, uint64_t session);
   void CreateAntiEntropy();
   void CreateRebalancing();
+  void CreateAbsenceKeeper();
   bool IsAlive(env::NodeId node) const;
   // All that gossip knows of, members of the layout or not, but for those that have stopped.
   std::vector<env::NodeId> OtherNodes() const;
@@ -244,6 +254,7 @@ class ClusterNode {
   std::optional<KeptLayouts> kept_;                 // when it was opened
   std::optional<client::RingPlacement> placement_;  // of these and what came after
   bool is_new_ = false;                             // the store
+  std::atomic<bool> has_noted_recovery_{false};
   std::optional<HubPlacement> hub_placement_;
   std::unique_ptr<replication::NumberSource> dots_;
   std::unique_ptr<replication::NumberSource> lives_;
@@ -275,6 +286,7 @@ class ClusterNode {
   std::unique_ptr<Mover> mover_;
   std::unique_ptr<Eraser> eraser_;
   std::unique_ptr<FormerHomes> former_homes_;
+  std::unique_ptr<AbsenceKeeper> absences_;
   std::unique_ptr<RosterKeeper> roster_keeper_;  // with access_
   env::StopFlag stopping_;
   int64_t untidy_micros_ = 0;  // only tidy_ uses this and the next

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "kvcore/model/keys.h"
+#include "kvcore/node/reshaper_test_support.h"
 #include "kvcore/node/sim_nodes_test_support.h"
 #include "kvcore/ring/plan.h"
 #include "tests/support/units.h"
@@ -159,6 +160,19 @@ class LayoutChangeTest : public ::testing::Test {
       cluster_.world().RunFor(kSecond);
     }
     return holds();
+  }
+  // Of any chunk, on the nodes that run.
+  int FewestCopies() {
+    int fewest = INT32_MAX;
+    for (int i = 0; i < kItemsPerKey; ++i) {
+      const Bytes key = replication::ChunkDataKey(Sha256(Chunk(i)));
+      int copies = 0;
+      for (size_t node = 0; node < cluster_.nodes(); ++node) {
+        copies += cluster_.node(node) != nullptr && *cluster_.node(node)->store()->Contains(key);
+      }
+      fewest = std::min(fewest, copies);
+    }
+    return fewest;
   }
   void Restart(size_t node) {
     cluster_.Start(node);
@@ -351,6 +365,50 @@ TEST_F(LayoutChangeTest, TheNextChangeWaitsForThisOne) {
   WorkUntilOver(2);
   EXPECT_TRUE(Apply(0, {Join(5)}).ok());
   WorkUntilOver(3);
+  CheckAll();
+}
+
+TEST_F(LayoutChangeTest, NoChangeLeavesAChunkWithFewerCopies) {
+  PutAll();
+  ASSERT_TRUE(Eventually([&] { return FewestCopies() == 3; }));
+  const auto watch_until = [&](const std::function<bool()>& is_done) {
+    for (int step = 0; step < 10'000 && !is_done(); ++step) {
+      cluster_.world().RunFor(kSecond / 50);
+      ASSERT_GE(FewestCopies(), 3);
+    }
+    ASSERT_TRUE(is_done()) << Transfers();
+  };
+  Change replace = Join(4);
+  replace.kind = Change::Kind::kReplace;
+  replace.replaced = 3;
+  ASSERT_TRUE(Apply(0, {replace}).ok());
+  watch_until([&] { return IsOver(2) && Misplaced().empty(); });
+
+  test::Reshaper reshaper(&cluster_, &cluster_.world().random(), /*max_weight=*/3);
+  bool stop = false;
+  Task<void> reshaping = reshaper.Run(&stop);
+  watch_until([&] { return reshaper.decided() >= 12; });
+  stop = true;
+  cluster_.Run(std::move(reshaping));
+  watch_until([&] { return reshaper.NothingMoves() && Misplaced().empty(); });
+}
+
+TEST_F(LayoutChangeTest, DeadNodeIsRebuiltOnTheOthersAndReturnsByItself) {
+  PutAll();
+  ASSERT_TRUE(Apply(0, {Join(4), Join(5)}).ok());
+  ASSERT_TRUE(Eventually([&] { return IsOver(2) && Misplaced().empty(); })) << Transfers();
+  cluster_.Kill(0);
+  cluster_.world().RunFor(ClusterNodeOptions().rebuild_after_micros);
+  EXPECT_TRUE(IsOver(2));
+  EXPECT_EQ(FewestCopies(), 2);
+  ASSERT_TRUE(Eventually([&] { return IsOver(3); })) << Transfers();
+  EXPECT_EQ(FewestCopies(), 3);
+  values_[0] = "while it was away";
+  ASSERT_TRUE(Put(0, values_[0]).ok());
+
+  Restart(0);
+  ASSERT_TRUE(Eventually([&] { return IsOver(4) && Misplaced().empty(); })) << Transfers();
+  EXPECT_NE(cluster_.node(1)->layouts()->current().FindMember(1), nullptr);
   CheckAll();
 }
 

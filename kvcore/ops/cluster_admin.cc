@@ -9,6 +9,7 @@
 #include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/compare_homes.h"
+#include "kvcore/ops/copy_count.h"
 #include "kvcore/ops/journal_status.h"
 #include "kvcore/ops/node_metrics.h"
 #include "kvcore/ops/removals.h"
@@ -225,6 +226,11 @@ Result<admin::NodeStatus> ClusterAdmin::Report() {
         (node_->env().clock->MonotonicMicros() - counts.last_calm_micros) / 1000));
   }
   report.set_may_lack_chunks(MayLackChunks(node_));
+  const antientropy::RefillMeter::Estimate refill = EstimateRefill(node_);
+  report.set_missing_chunks(refill.missing_chunks);
+  if (refill.seconds_left.has_value()) {
+    report.set_seconds_left(*refill.seconds_left);
+  }
   report.set_suspect_partitions(static_cast<uint32_t>(suspects.size()));
   report.set_layout_number(node_->layouts()->newest().id().number);
   report.set_layout_hash(node_->layouts()->newest().id().hash);
@@ -270,10 +276,11 @@ Task<void> ClusterAdmin::AddReports(std::vector<admin::NodeStatus>* lines) {
 Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *node_->view());
   co_await AddReports(&lines);
+  admin::CompareHomesResponse comparison;
   if (std::ranges::any_of(lines, &admin::NodeStatus::may_lack_chunks)) {
-    const admin::CompareHomesResponse comparison = co_await CompareHomes(
-        node_->placement(), node_->peers(), node_->layouts()->newest().spec().partition_bits,
-        node_->view(), kReportMicros);
+    comparison = co_await CompareHomes(node_->placement(), node_->peers(),
+                                       node_->layouts()->newest().spec().partition_bits,
+                                       node_->view(), kReportMicros);
     CountIncomplete(comparison, &lines);
   }
   *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
@@ -283,6 +290,10 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
   if (node_->journal()->is_enabled()) {
     *status->mutable_journal() = DescribeJournal(node_);
     AdviseForAbsentMachines(status->mutable_cluster(), node_->journal()->mode() == journal::Mode::kLocal);
+  } else {
+    const auto layouts = node_->layouts();
+    *status->mutable_cluster()->mutable_copies() = CountCopies(*layouts, lines, comparison);
+    WarnOfDeparted(*layouts, lines, status->mutable_cluster());
   }
   for (admin::NodeStatus& line : lines) {
     *status->add_nodes() = std::move(line);

@@ -36,6 +36,8 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
   Task<void> Close();
   // Returns a node id above `above` that was never used. Needs a majority.
   Task<Result<uint64_t>> AllocateNode(uint64_t above);
+  // The node as a client of its own cluster, at this level; opened when first needed.
+  Task<Result<client::ClusterClient*>> OpenClient(client::Level level);
 
  private:
   Result<admin::NodeStatus> Report();
@@ -47,8 +49,6 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
   Task<void> Mend(admin::CheckResponse* check);
   // Merged partition keys that no mount has looked at yet; at most kMostUnmerged.
   Task<uint64_t> CountToSettle();
-  // The node as a client of its own cluster, at this level; opened when first needed.
-  Task<Result<client::ClusterClient*>> OpenClient(client::Level level);
 
   node::ClusterNode* const node_;
   const int64_t started_micros_;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kvcore/base/plural.h"
+#include "kvcore/ops/copy_count.h"
 #include "kvcore/ops/job_status.h"
 #include "kvcore/ring/plan.h"
 
@@ -35,6 +36,17 @@ StateNames NamesOf(State state) {
       return {"left", 'L'};
   }
   return {"?", '?'};
+}
+
+char RoleLetter(const ring::Layout& layout, env::NodeId node) {
+  const ring::Member* const member = layout.FindMember(node);
+  if (member == nullptr) {
+    return 'J';
+  }
+  if (member->weight == 0) {
+    return 'C';
+  }
+  return ring::IsWitness(layout.spec(), *member) ? 'W' : 'N';
 }
 
 std::string Name(const NodeStatus& line) {
@@ -120,7 +132,9 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
     warnings->Add("missing-copies",
                   Name(line) + " is fetching its copies of the content, and lacks some in " +
                       std::to_string(line.incomplete_partitions()) + " of " +
-                      Plural(line.partitions(), "partition") + ".",
+                      Plural(line.partitions(), "partition") +
+                      (line.has_seconds_left() ? "; " + TimeLeftText(line.seconds_left()) : "") +
+                      ".",
                   "Keep the other replicas up, and replace no other disk until this is over.");
   }
   if (line.unmerged_keys() > 0) {
@@ -208,7 +222,7 @@ std::vector<NodeStatus> DescribeNodes(const ring::Layout& layout, const membersh
   std::vector<NodeStatus> result;
   for (auto& [node, line] : lines) {
     const StateNames names = NamesOf(view.StateOf(node));
-    const char place = !line.in_layout() ? 'J' : line.weight() == 0 ? 'C' : 'N';
+    const char place = RoleLetter(layout, node);
     line.set_node_id(node);
     line.set_state(names.word);
     line.set_code(std::string{names.letter, place});
@@ -234,20 +248,12 @@ void AddReport(const NodeStatus& report, NodeStatus* line) {
   line->set_layout_hash(report.layout_hash());
   *line->mutable_stuck_jobs() = report.stuck_jobs();
   line->set_may_lack_chunks(report.may_lack_chunks());
+  line->set_missing_chunks(report.missing_chunks());
+  if (report.has_seconds_left()) {
+    line->set_seconds_left(report.seconds_left());
+  }
   if (report.has_compared_millis_ago()) {
     line->set_compared_millis_ago(report.compared_millis_ago());
-  }
-}
-
-void CountIncomplete(const admin::CompareHomesResponse& comparison, std::vector<NodeStatus>* lines) {
-  for (const admin::PartitionOfHomes& partition : comparison.partitions()) {
-    for (const admin::HomeSums& home : partition.homes()) {
-      const auto line = std::ranges::find(*lines, home.node_id(), &NodeStatus::node_id);
-      if (partition.differs_in_chunks() && !home.chunks().empty() && line != lines->end() &&
-          line->may_lack_chunks()) {
-        line->set_incomplete_partitions(line->incomplete_partitions() + 1);
-      }
-    }
   }
 }
 
@@ -282,7 +288,7 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
                  "No quorum for " + std::to_string(without_majority) + " of " +
                      Plural(layout.partition_count(), "partition") +
                      ": too many replicas are unreachable.",
-                 "Bring back the nodes listed below. Writes accepted meanwhile are then merged. "
+                 "Bring back the nodes listed below. "
                  "If they are lost for good, run `kvfs-admin recover`.");
   }
   if (out_of_reach > 0) {

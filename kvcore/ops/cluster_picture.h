@@ -17,10 +17,6 @@ std::vector<admin::NodeStatus> DescribeNodes(const ring::Layout& layout,
 // Puts what a node has reported of itself into its line.
 void AddReport(const admin::NodeStatus& report, admin::NodeStatus* line);
 
-// Sets `incomplete_partitions` of the nodes that are being refilled.
-void CountIncomplete(const admin::CompareHomesResponse& comparison,
-                     std::vector<admin::NodeStatus>* lines);
-
 // The sums, and what is wrong. `lines`: of DescribeNodes, reports added.
 admin::ClusterStatus Summarise(const ring::Layout& layout,
                                const std::vector<admin::NodeStatus>& lines);

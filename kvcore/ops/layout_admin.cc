@@ -152,8 +152,10 @@ Task<AdminResponse> LayoutAdmin::Apply(admin::ApplyRequest request) {
   if (!changes.ok()) {
     co_return ErrorResponse(changes.status());
   }
-  if (node_->journal()->is_enabled() ||
-      std::ranges::any_of(request.changes(), &admin::LayoutChange::is_thin)) {
+  const auto adds_cache = [&newest](const Change& change) {
+    return change.member.is_thin && !ring::IsWitness(newest.spec(), change.member);
+  };
+  if (node_->journal()->is_enabled() || std::ranges::any_of(*changes, adds_cache)) {
     ring::KeepFullReplicas(newest.spec(), &*changes);
   }
   auto plan = ring::PlanChange(newest, *changes);

@@ -80,20 +80,24 @@ void AddMembers(const membership::View& view, MetricList* list) {
   }
 }
 
-void AddReplicas(const ring::Layout& layout, const membership::View& view, MetricList* list) {
+// `refilling` is this node if it lacks content, and else 0.
+void AddReplicas(const ring::Layout& layout, const membership::View& view, env::NodeId refilling,
+                 MetricList* list) {
   const auto is_down = [&view](env::NodeId node) { return !view.IsAlive(node); };
   double incomplete = 0;
   double without_quorum = 0;
   for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
     const std::vector<env::NodeId> replicas = layout.PreferenceList(partition);
     const size_t down = std::ranges::count_if(replicas, is_down);
-    incomplete += down > 0 ? 1 : 0;
+    incomplete += down > 0 || layout.KeepsChunks(refilling, partition) ? 1 : 0;
     without_quorum += 2 * down >= replicas.size() ? 1 : 0;
   }
-  list->Gauge(
-      "kvfs_layout_nodes_down", "Members of the layout that are down or stopped.",
-      static_cast<double>(std::ranges::count_if(layout.members(), is_down, &ring::Member::node)));
-  list->Gauge("kvfs_underreplicated_partitions", "Partitions with a replica on such a node.",
+  list->Gauge("kvfs_layout_nodes_down", "Members of the layout that are down or stopped.",
+              static_cast<double>(
+                  std::ranges::count_if(layout.members(), is_down, &ring::Member::node) +
+                  std::ranges::count_if(layout.spec().absentees, is_down, &ring::Member::node)));
+  list->Gauge("kvfs_underreplicated_partitions",
+              "Partitions with a replica on such a node, or on this one while it is refilled.",
               incomplete);
   list->Gauge("kvfs_partitions_without_quorum", "Partitions without a majority of live replicas.",
               without_quorum);
@@ -129,11 +133,32 @@ Result<admin::HintsResponse> DescribeHints(node::ClusterNode* node) {
   return hints;
 }
 
+antientropy::RefillMeter::Estimate EstimateRefill(node::ClusterNode* node) {
+  antientropy::RefillMeter::Estimate refill;
+  if (!node->journal()->is_enabled()) {  // else the journal says what a member lacks
+    refill = node->anti_entropy()->GetRefill();
+  }
+  if (node->layouts()->next() == nullptr) {
+    return refill;
+  }
+  if (const auto moves = node->Transfers(); moves.has_seconds_left()) {
+    refill.seconds_left = std::max(refill.seconds_left.value_or(0), moves.seconds_left());
+  }
+  return refill;
+}
+
 void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
+  const antientropy::RefillMeter::Estimate refill = EstimateRefill(node);
+  list->Gauge("kvfs_missing_chunks", "Estimated chunks that this node has yet to get back.",
+              static_cast<double>(refill.missing_chunks));
+  list->Gauge("kvfs_fetch_seconds_left",
+              "Estimated time until it has these, and its part of a layout change.",
+              static_cast<double>(refill.seconds_left.value_or(0)));
   AddRequests(node->requests(), list);
   if (const auto view = node->view(); view != nullptr) {
     AddMembers(*view, list);
-    AddReplicas(node->layouts()->newest(), *view, list);
+    AddReplicas(node->layouts()->current(), *view, refill.missing_chunks > 0 ? node->self() : 0,
+                list);
   }
   if (const auto hints = DescribeHints(node); hints.ok()) {
     list->Gauge("kvfs_hinted_chunks", "Chunks awaiting hinted handoff.",

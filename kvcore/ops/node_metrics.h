@@ -12,6 +12,9 @@ namespace kvfs::ops {
 // `status` and the metrics count unmerged keys up to this number.
 inline constexpr size_t kMostUnmerged = 10'000;
 
+// Its time also covers the node's part of a layout change.
+antientropy::RefillMeter::Estimate EstimateRefill(node::ClusterNode* node);
+
 // REQUIRES: the node is started. Engine metrics are not among them.
 void AddNodeMetrics(node::ClusterNode* node, MetricList* list);
 

@@ -18,6 +18,7 @@ void Sort(LayoutSpec* spec) {
             [](const Datacentre& a, const Datacentre& b) { return a.name < b.name; });
   std::sort(spec->members.begin(), spec->members.end(),
             [](const Member& a, const Member& b) { return a.node < b.node; });
+  std::ranges::sort(spec->absentees, {}, &Member::node);
 }
 
 // The part of the layout that lies in one datacentre. Its nodes are known by their place among the
@@ -109,11 +110,17 @@ Result<Layout> ComputeLayout(LayoutSpec spec, const Layout* previous) {
   }
   Sort(&spec);
   std::vector<std::vector<std::vector<uint16_t>>> parts;  // of each datacentre, each partition
+  // These come last in each list, since a primary at a third place would slow every write.
+  std::vector<std::vector<std::vector<uint16_t>>> witnesses;
   for (const Datacentre& datacentre : spec.datacentres) {
     auto lists = DatacentrePart(spec, datacentre, previous).Compute();
     if (!lists.front().empty()) {
-      parts.push_back(std::move(lists));
+      const bool is_witness = IsWitness(spec, spec.members[lists.front().front()]);
+      (is_witness ? witnesses : parts).push_back(std::move(lists));
     }
+  }
+  if (parts.empty()) {
+    return Status::InvalidArgument("layout: no datacentre with replicas has a node for content");
   }
   std::vector<uint16_t> replicas;
   const uint32_t partitions = 1u << spec.partition_bits;
@@ -121,6 +128,9 @@ Result<Layout> ComputeLayout(LayoutSpec spec, const Layout* previous) {
     for (size_t i = 0; i < parts.size(); ++i) {
       const auto& list = parts[(p + i) % parts.size()][p];
       replicas.insert(replicas.end(), list.begin(), list.end());
+    }
+    for (const auto& lists : witnesses) {
+      replicas.insert(replicas.end(), lists[p].begin(), lists[p].end());
     }
   }
   const uint64_t number = previous == nullptr ? 1 : previous->id().number + 1;

@@ -30,6 +30,10 @@ std::string Compare(const Member& here, const Member& there) {
   if (here.datacentre != there.datacentre) {
     return Differs("the datacentre" + node, Quoted(here.datacentre), Quoted(there.datacentre));
   }
+  if (here.is_thin != there.is_thin) {
+    return "node " + std::to_string(here.node) + " is a witness only " +
+           (here.is_thin ? "here" : "there");
+  }
   if (here.weight != there.weight) {
     return Differs("the weight" + node, std::to_string(here.weight), std::to_string(there.weight));
   }

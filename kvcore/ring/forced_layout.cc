@@ -61,6 +61,7 @@ class Assigner {
 
 Result<Layout> ForceLayout(const RingView& view, const std::set<NodeId>& lost) {
   LayoutSpec spec = view.current().spec();
+  spec.absentees.clear();  // they miss this layout, and are then refused like the lost ones
   std::erase_if(spec.members, [&lost](const Member& member) { return lost.contains(member.node); });
   std::erase_if(spec.datacentres, [&spec](const Datacentre& datacentre) {
     return std::ranges::count(spec.members, datacentre.name, &Member::datacentre) == 0;

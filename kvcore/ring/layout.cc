@@ -33,8 +33,13 @@ Status ValidateChunkPlacement(const LayoutSpec& spec) {
         "the last machine with all content cannot leave or become thin; first run `kvfs cache "
         "--size all` on another, or join one without --cache");
   }
-  if (thin > 0 && ReplicaCount(spec) < storing) {
-    return Invalid("thin members need every node to be a replica; pass --replicas all");
+  const auto caches = [&spec](const Member& member) {
+    return member.weight > 0 && member.is_thin && !IsWitness(spec, member);
+  };
+  if (std::ranges::any_of(spec.members, caches) && ReplicaCount(spec) < storing) {
+    return Invalid(
+        "thin members need every node to be a replica; pass --replicas all, or give a witness a "
+        "datacentre of its own");
   }
   return spec.has_keys_everywhere && storing > kMaxReplicationFactor
              ? Invalid("at most 16 nodes can store all metadata; pass --metadata-replicas same")
@@ -65,8 +70,14 @@ Status Validate(const LayoutSpec& spec) {
       return Invalid("a datacentre can have at most 16 replicas");
     }
   }
+  if (spec.absentees.size() > kMaxMembers ||
+      std::ranges::any_of(spec.absentees, &Member::is_thin)) {
+    return Invalid("there can be at most 4,096 absent nodes, and none can be thin");
+  }
+  std::vector<Member> described = spec.members;
+  described.insert(described.end(), spec.absentees.begin(), spec.absentees.end());
   std::unordered_set<NodeId> nodes;
-  for (const Member& member : spec.members) {
+  for (const Member& member : described) {
     const std::string name = "node " + std::to_string(member.node);
     if (member.node == 0 || !nodes.insert(member.node).second) {
       return Invalid(name + (member.node == 0 ? " is not a valid node id" : " appears twice"));
@@ -92,6 +103,12 @@ bool PlacesChunksApart(const LayoutSpec& spec) {
   return spec.has_keys_everywhere || std::ranges::any_of(spec.members, &Member::is_thin);
 }
 
+bool IsWitness(const LayoutSpec& spec, const Member& member) {
+  return member.is_thin && std::ranges::none_of(spec.members, [&member](const Member& other) {
+           return other.datacentre == member.datacentre && other.weight > 0 && !other.is_thin;
+         });
+}
+
 size_t ReplicaCount(const LayoutSpec& spec) {
   size_t count = 0;
   for (const Datacentre& datacentre : spec.datacentres) {
@@ -114,6 +131,11 @@ const Member* Layout::FindMember(NodeId node) const {
   const auto found = std::lower_bound(spec_.members.begin(), spec_.members.end(), node,
                                       [](const Member& m, NodeId n) { return m.node < n; });
   return found != spec_.members.end() && found->node == node ? &*found : nullptr;
+}
+
+const Member* Layout::FindAbsentee(NodeId node) const {
+  const auto found = std::ranges::find(spec_.absentees, node, &Member::node);
+  return found != spec_.absentees.end() ? &*found : nullptr;
 }
 
 std::vector<NodeId> Layout::PreferenceList(uint32_t partition) const {

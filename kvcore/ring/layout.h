@@ -60,6 +60,9 @@ struct LayoutSpec {
   std::vector<Member> members;
   // Every member with a weight stores all keys, so the replication factors apply only to chunks.
   bool has_keys_everywhere = false;
+  // Former members that were taken out while they were dead. Each joins again, as it is described
+  // here, when it returns. None is thin, and no node is both a member and an absentee.
+  std::vector<Member> absentees{};
 
   bool operator==(const LayoutSpec&) const = default;
 };
@@ -69,11 +72,14 @@ struct LayoutSpec {
 Status Validate(const LayoutSpec& spec);
 // Whether chunks have other replicas than keys.
 bool PlacesChunksApart(const LayoutSpec& spec);
+// A witness is a thin member whose datacentre has no chunks at all. It is there for its vote.
+bool IsWitness(const LayoutSpec& spec, const Member& member);
 
 class Layout {
  public:
   // `replicas`: for each partition, in order, the indices in spec.members of its preference list.
-  // REQUIRES: what Decode would accept. Datacentres are ordered by name, members by node.
+  // REQUIRES: what Decode would accept. Datacentres are ordered by name, members and
+  // absentees by node.
   Layout(uint64_t number, LayoutSpec spec, std::vector<uint16_t> replicas);
 
   const LayoutId& id() const { return id_; }
@@ -81,6 +87,7 @@ class Layout {
   uint32_t partition_count() const { return 1u << spec_.partition_bits; }
   const std::vector<Member>& members() const { return spec_.members; }
   const Member* FindMember(NodeId node) const;
+  const Member* FindAbsentee(NodeId node) const;
 
   // How many replicas each partition has: over all datacentres, min(N, members with a weight).
   size_t replica_count() const { return replica_count_; }

@@ -10,7 +10,8 @@ namespace kvfs::ring {
 namespace {
 
 constexpr char kFormat = 1;
-constexpr char kFormatWithFlags = 2;  // if and only if a flag is set
+constexpr char kFormatWithFlags = 2;      // if a flag is set, and no node is absent
+constexpr char kFormatWithAbsentees = 3;  // if and only if a node is absent
 
 Status Bad(const char* what) { return Status::Corruption(std::string("layout: ") + what); }
 
@@ -57,7 +58,7 @@ Status DecodeDatacentres(ByteView* in, LayoutSpec* spec) {
   return Status::Ok();
 }
 
-Status DecodeMembers(ByteView* in, LayoutSpec* spec) {
+Status DecodeMembers(ByteView* in, const LayoutSpec* spec, std::vector<Member>* members) {
   uint64_t count = 0;
   if (!GetNumber(in, kMaxMembers, &count)) {
     return Bad("bad number of members");
@@ -70,12 +71,12 @@ Status DecodeMembers(ByteView* in, LayoutSpec* spec) {
         !GetNumber(in, spec->datacentres.size() - 1, &datacentre) || !GetName(in, &member.zone)) {
       return Bad("bad member");
     }
-    if (i > 0 && spec->members.back().node >= member.node) {
+    if (i > 0 && members->back().node >= member.node) {
       return Bad("members out of order");
     }
     member.weight = static_cast<uint32_t>(weight);
     member.datacentre = spec->datacentres[datacentre].name;
-    spec->members.push_back(std::move(member));
+    members->push_back(std::move(member));
   }
   return Status::Ok();
 }
@@ -88,7 +89,24 @@ Status DecodeFlags(ByteView* in, LayoutSpec* spec) {
     }
     (i == 0 ? spec->has_keys_everywhere : spec->members[i - 1].is_thin) = flag != 0;
   }
-  return PlacesChunksApart(*spec) ? Status::Ok() : Bad("format 2 without a flag");
+  return Status::Ok();
+}
+
+char FormatOf(const LayoutSpec& spec) {
+  if (!spec.absentees.empty()) {
+    return kFormatWithAbsentees;
+  }
+  return PlacesChunksApart(spec) ? kFormatWithFlags : kFormat;
+}
+
+void EncodeMembers(const LayoutSpec& spec, const std::vector<Member>& members, Bytes* out) {
+  PutVarint64(out, members.size());
+  for (const Member& member : members) {
+    PutFixed64(out, member.node);
+    PutVarint64(out, member.weight);
+    PutVarint64(out, DatacentreIndex(spec, member.datacentre));
+    PutLengthPrefixed(out, member.zone);
+  }
 }
 
 // Each partition is kept by distinct members with a weight, as many in each datacentre as can be.
@@ -136,7 +154,8 @@ Status DecodeReplicas(ByteView* in, const LayoutSpec& spec, std::vector<uint16_t
 Bytes Encode(const Layout& layout) {
   const LayoutSpec& spec = layout.spec();
   Bytes out;
-  out.push_back(PlacesChunksApart(spec) ? kFormatWithFlags : kFormat);
+  const char format = FormatOf(spec);
+  out.push_back(format);
   PutVarint64(&out, layout.id().number);
   PutVarint64(&out, spec.partition_bits);
   PutVarint64(&out, spec.datacentres.size());
@@ -144,18 +163,15 @@ Bytes Encode(const Layout& layout) {
     PutLengthPrefixed(&out, datacentre.name);
     PutVarint64(&out, datacentre.replication_factor);
   }
-  PutVarint64(&out, spec.members.size());
-  for (const Member& member : spec.members) {
-    PutFixed64(&out, member.node);
-    PutVarint64(&out, member.weight);
-    PutVarint64(&out, DatacentreIndex(spec, member.datacentre));
-    PutLengthPrefixed(&out, member.zone);
-  }
-  if (PlacesChunksApart(spec)) {
+  EncodeMembers(spec, spec.members, &out);
+  if (format >= kFormatWithFlags) {
     out.push_back(spec.has_keys_everywhere ? 1 : 0);
     for (const Member& member : spec.members) {
       out.push_back(member.is_thin ? 1 : 0);
     }
+  }
+  if (format == kFormatWithAbsentees) {
+    EncodeMembers(spec, spec.absentees, &out);
   }
   for (uint32_t p = 0; p < layout.partition_count(); ++p) {
     for (const uint16_t index : layout.Replicas(p)) {
@@ -166,8 +182,8 @@ Bytes Encode(const Layout& layout) {
 }
 
 Result<Layout> DecodeLayout(ByteView in) {
-  const bool has_flags = in.starts_with(kFormatWithFlags);
-  if (!has_flags && !in.starts_with(kFormat)) {
+  const char format = in.empty() ? '\0' : in.front();
+  if (format < kFormat || format > kFormatWithAbsentees) {
     return Bad("unknown format");
   }
   in.remove_prefix(1);
@@ -183,8 +199,16 @@ Result<Layout> DecodeLayout(ByteView in) {
   if (spec.datacentres.empty()) {
     return Bad("no datacentre");
   }
-  KVFS_RETURN_IF_ERROR(DecodeMembers(&in, &spec));
-  KVFS_RETURN_IF_ERROR(has_flags ? DecodeFlags(&in, &spec) : Status::Ok());
+  KVFS_RETURN_IF_ERROR(DecodeMembers(&in, &spec, &spec.members));
+  if (format >= kFormatWithFlags) {
+    KVFS_RETURN_IF_ERROR(DecodeFlags(&in, &spec));
+  }
+  if (format == kFormatWithAbsentees) {
+    KVFS_RETURN_IF_ERROR(DecodeMembers(&in, &spec, &spec.absentees));
+  }
+  if (format != FormatOf(spec)) {
+    return Bad("the format is higher than the content needs");
+  }
   if (const Status status = Validate(spec); !status.ok()) {
     return Status::Corruption(status.message());
   }

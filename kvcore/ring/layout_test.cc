@@ -70,5 +70,22 @@ TEST(Layout, FindsMembersAndReplicas) {
   }
 }
 
+TEST(LayoutCodec, Format3HasTheAbsentees) {
+  LayoutSpec spec = test::Spec(0, 1);
+  spec.members.push_back(test::MakeMember(1, ""));
+  spec.absentees.push_back(test::MakeMember(2, "z", 7));
+  const Layout layout(5, spec, {0});
+  const Bytes stored = Encode(layout);
+  EXPECT_EQ(ToHex(stored),
+            "030500"
+            "010364633101"
+            "010100000000000000010000"
+            "0000"
+            "010200000000000000070001"
+            "7a"
+            "00");
+  EXPECT_EQ(*DecodeLayout(stored), layout);
+}
+
 }  // namespace
 }  // namespace kvfs::ring

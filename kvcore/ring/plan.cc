@@ -11,7 +11,31 @@ namespace {
 
 Status InvalidPlan(const std::string& what) { return Status::InvalidArgument("plan: " + what); }
 
+// Returns whether that was all of the change.
+bool ApplyToAbsentee(const Change& change, LayoutSpec* spec) {
+  const bool is_replacement = change.kind == Change::Kind::kReplace;
+  const auto absentee = std::ranges::find(
+      spec->absentees, is_replacement ? change.replaced : change.member.node, &Member::node);
+  if (absentee == spec->absentees.end()) {
+    return false;
+  }
+  if (change.kind == Change::Kind::kSet) {
+    *absentee = change.member;
+    return true;
+  }
+  if (is_replacement) {
+    spec->members.push_back(*absentee);
+  }
+  if (is_replacement || change.kind == Change::Kind::kJoin || change.kind == Change::Kind::kLeave) {
+    spec->absentees.erase(absentee);
+  }
+  return change.kind == Change::Kind::kLeave;
+}
+
 Status Apply(const Change& change, LayoutSpec* spec) {
+  if (ApplyToAbsentee(change, spec)) {
+    return Status::Ok();
+  }
   auto& members = spec->members;
   const auto find = [&](NodeId node) {
     return std::find_if(members.begin(), members.end(),
@@ -27,8 +51,12 @@ Status Apply(const Change& change, LayoutSpec* spec) {
       members.push_back(change.member);
       return Status::Ok();
     case Change::Kind::kLeave:
+    case Change::Kind::kAbsent:
       if (member == members.end()) {
         return InvalidPlan(name + " is not a member");
+      }
+      if (change.kind == Change::Kind::kAbsent) {
+        spec->absentees.push_back(*member);
       }
       members.erase(member);
       return Status::Ok();
@@ -86,6 +114,10 @@ Result<LayoutSpec> ApplyChanges(LayoutSpec spec, const std::vector<Change>& chan
       return std::ranges::count(members, datacentre.name, &Member::datacentre) > 0;
     };
     return !spec.members.empty() && has_member(before) && !has_member(spec.members);
+  });
+  std::erase_if(spec.absentees, [&](const Member& absentee) {
+    return std::ranges::count(before, absentee.datacentre, &Member::datacentre) > 0 &&
+           std::ranges::count(spec.datacentres, absentee.datacentre, &Datacentre::name) == 0;
   });
   KVFS_RETURN_IF_ERROR(Validate(spec));
   return spec;

@@ -20,6 +20,7 @@ struct Change {
     kSetThin,         // member.node gets member.is_thin
     kKeysEverywhere,  // sets LayoutSpec::has_keys_everywhere
     kKeysWithChunks,  // clears it
+    kAbsent,          // member.node goes, and becomes an absentee
   };
   Kind kind = Kind::kJoin;
   Member member;
@@ -27,7 +28,8 @@ struct Change {
   Datacentre datacentre;
 };
 
-// A datacentre goes with its last member.
+// A datacentre goes with its last member, and its absentees too. Changes to an absentee apply as
+// they would to a member.
 // kInvalidArgument: a change does not apply, or leaves what cannot be.
 Result<LayoutSpec> ApplyChanges(LayoutSpec spec, const std::vector<Change>& changes);
 

@@ -145,5 +145,31 @@ TEST(Picture, CountsMetadataCopiesApartFromMovingReplicas) {
               HasSubstr("\n4 of 16 replicas move (25.0 %), plus 12 transfers of metadata only\n"));
 }
 
+TEST(ApplyChanges, AbsenteeCanBeRemovedOrReplaced) {
+  const Change absent{.kind = Change::Kind::kAbsent, .member = MakeMember(103, "")};
+  const LayoutSpec spec = *ApplyChanges(Even(4, 3, 4, 4), {absent});
+  ASSERT_EQ(spec.absentees, std::vector<Member>{MakeMember(103, "z3")});
+  const LayoutSpec removed = *ApplyChanges(spec, {Leave(103)});
+  EXPECT_EQ(removed.members, spec.members);
+  EXPECT_TRUE(removed.absentees.empty());
+  const LayoutSpec replaced = *ApplyChanges(
+      spec, {{.kind = Change::Kind::kReplace, .member = MakeMember(8, ""), .replaced = 103}});
+  EXPECT_EQ(replaced.members.back(), MakeMember(8, "z3"));
+  EXPECT_TRUE(replaced.absentees.empty());
+}
+
+TEST(PlanChange, WitnessVotesEverywhereButLeadsNothingAndHasNoChunks) {
+  Member witness = MakeMember(1, "", 1, "far");
+  witness.is_thin = true;
+  const auto plan = PlanChange(FirstLayout(Even(4, 2, 5, 5)),
+                               {{.kind = Change::Kind::kSetDatacentre, .datacentre = {"far", 2}},
+                                {.kind = Change::Kind::kJoin, .member = witness}});
+  ASSERT_TRUE(plan.ok()) << plan.status().ToString();
+  for (uint32_t partition = 0; partition < plan->next.partition_count(); ++partition) {
+    EXPECT_EQ(plan->next.PreferenceList(partition).back(), 1U);
+    EXPECT_EQ(plan->next.ChunkReplicas(partition).size(), 2U);
+  }
+}
+
 }  // namespace
 }  // namespace kvfs::ring

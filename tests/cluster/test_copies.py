@@ -1,16 +1,17 @@
 """No command calls a cluster healthy, or a change complete, before the copies exist."""
 
+import json
 import os
 import shutil
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
-from operated_cluster import OperatedCluster
+from operated_cluster import OperatedCluster, contents
 
 
 class Copies(OperatedCluster):
-    def start_with_content(self, nodes):
-        self.start(nodes)
+    def start_with_content(self, nodes, **arguments):
+        self.start(nodes, **arguments)
         for number in range(30):
             with open(os.path.join(self.mount.path, str(number)), "wb") as file:
                 file.write(os.urandom(128_000))
@@ -24,15 +25,55 @@ class Copies(OperatedCluster):
         return harness.run([admin, command, "--peer", self.cluster.addresses[1],
                             "--cluster", self.cluster.name], check=False).returncode == 0
 
+    def status(self):
+        return json.loads(self.cluster.admin(1, "status", "--json", check=False))["cluster"]
+
+    def replace_disk(self, node, *options):
+        self.cluster.kill(node)
+        shutil.rmtree(self.cluster.data(node))
+        self.cluster.start(node, options=options)
+
     def test_status_and_verify_wait_for_the_content_of_a_new_disk(self):
         self.start_with_content(3)
         expected = self.chunks()
-        self.cluster.kill(3)
-        shutil.rmtree(self.cluster.data(3))
-        self.cluster.start(3, options=("--bwlimit", "512K"))
+        self.assertEqual(self.status()["copies"], {"wanted": 3, "fewest": 3, "partitions_lacking": 0})
+        for node in (1, 2):  # a new node vouches for its copies only after its first comparison
+            self.cluster.admin(node, "repair")
+        self.replace_disk(3, "--bwlimit", "512K")
+        copies = harness.wait_for("a time",
+                                  lambda: "seconds_left" in (now := self.status()["copies"]) and now, 60)
+        self.assertEqual(copies["fewest"], 2)
         harness.wait_for("status or verify to succeed",
                          lambda: self.succeeds("status") or self.succeeds("verify"), 180)
         self.assertEqual(self.chunks(), expected)
+
+    def test_lost_content_is_not_healthy(self):
+        self.start_with_content(3)
+        for node in (3, 2, 1):  # each before the last has its content
+            self.replace_disk(node, "--bwlimit", "64K")
+            self.cluster.wait_until_all_count()
+        for node in (1, 2, 3):
+            self.cluster.stop(node)
+            self.cluster.start(node)
+        harness.wait_for("the loss to be named", lambda: "no node has the content" in str(self.status()), 120)
+        self.assertFalse(self.succeeds("status"))
+        harness.run(["find", self.mount.path, "-type", "f", "-delete"])
+        harness.wait_for("status to succeed", lambda: self.succeeds("status"), 120)
+
+    def test_dead_node_is_rebuilt_on_the_others_and_takes_its_share_again(self):
+        self.start_with_content(4, options=("--rebuild-after", "1"))
+        files = contents(self.mount.path)
+        before = sum(self.chunks().values())
+        self.cluster.stop(4)
+        harness.wait_for("the rebuild", lambda: 4 not in self.members(1)
+                         and self.status()["copies"]["fewest"] == 3, 120)
+        self.assertIn("kvfs-admin leave 4", str(self.status()["warnings"]))
+        self.assertEqual(self.contents_of_a_new_mount(), files)
+        self.cluster.start(4)
+        harness.wait_for("its return", lambda: self.members(1).get(4) == ("here", 192)
+                         and not self.ask(1, "transfers")["in_transition"], 120)
+        harness.wait_for("three copies of each chunk", lambda: sum(self.chunks().values()) == before, 120)
+        self.assertEqual(self.contents_of_a_new_mount("back"), files)
 
     def test_join_ends_only_when_the_new_node_has_its_share(self):
         self.start_with_content(6)

@@ -85,8 +85,8 @@ class Reader {
 
   // "1=HOST:PORT/zone=a/weight=2".
   Result<std::string> Member(const toml::key& members, const toml::table& table) const {
-    static const std::vector<std::string> kKeys = {"node", "address", "zone", "datacentre",
-                                                   "weight"};
+    static const std::vector<std::string> kKeys = {"node",       "address", "zone",
+                                                   "datacentre", "weight",  "role"};
     std::string node;
     std::string address;
     std::string attributes;

@@ -81,6 +81,9 @@ OptionTable NodeOptionTable(NodeServiceOptions* o) {
             "100000)"},
            {"move-rate", "SIZE", SetSize(&o->move_bytes_per_second),
             "Bytes per second to fetch during a layout change (default: 64M)"},
+           {"rebuild-after", "SECONDS", SetNumber(&o->rebuild_after_seconds),
+            "Time for which a node is dead before its copies are rebuilt on the others; 0 is off "
+            "(default: 900)"},
            {"scrub-interval", "SECONDS", SetNumber(&o->scrub_interval_seconds),
             "Time between scrubs, which verify and repair all chunks; 0 is off (default: 604800, a "
             "week)"},

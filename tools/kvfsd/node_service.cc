@@ -39,6 +39,7 @@
 #include "tools/common/server/watchdog.h"
 #include "tools/kvfsd/bus_address_book.h"
 #include "tools/kvfsd/bus_metrics.h"
+#include "tools/kvfsd/content_audit.h"
 #include "tools/kvfsd/damaged_store.h"
 #include "tools/kvfsd/machine_watch.h"
 #include "tools/kvfsd/path_keeper.h"
@@ -195,6 +196,7 @@ ProcessAdmin::Options ShownOptions(const NodeServiceOptions& options) {
        options.capacity_bytes == 0 ? "size of the disk" : FormatSize(options.capacity_bytes)},
       {"max-hints", std::to_string(options.max_hints)},
       {"move-rate", FormatSize(options.move_bytes_per_second)},
+      {"rebuild-after", std::to_string(options.rebuild_after_seconds)},
       {"scrub-interval", std::to_string(options.scrub_interval_seconds)},
       {"scrub-rate", FormatSize(options.scrub_bytes_per_second)},
       {"client-requests", std::to_string(options.client_requests)},
@@ -347,6 +349,7 @@ class NodeServiceImpl final : public NodeService {
     if (options_.bandwidth_limit != 0) {  // the mover also paces metadata
       node.mover.bytes_per_second = std::min(node.mover.bytes_per_second, options_.bandwidth_limit);
     }
+    node.rebuild_after_micros = int64_t{options_.rebuild_after_seconds} * 1'000'000;
     node.scrubber.interval_seconds = options_.scrub_interval_seconds;
     node.scrubber.bytes_per_second = options_.scrub_bytes_per_second;
     node.scrubber.on_damage = [](const std::string& words) { spdlog::warn("{}", words); };
@@ -405,6 +408,7 @@ class NodeServiceImpl final : public NodeService {
     if (const Status read = BlockingWait(invitation_admin_->Start()); !read.ok()) {
       spdlog::warn("this node's earlier tokens do not work: {}", read.message());
     }
+    content_audit_.emplace(node_.get(), &*cluster_admin_).Start();
     RecordMachine();
     if (guard.uid == client::kUnknownCluster) {
       learning_uid_.emplace(LearnUid());
@@ -514,7 +518,14 @@ class NodeServiceImpl final : public NodeService {
     http_.reset();
     admin_server_.reset();
     stopping_.Set();
+    std::optional<Task<void>> audit;  // its calls end with the node
+    if (content_audit_.has_value()) {
+      audit.emplace(content_audit_->Close());
+    }
     Status status = BlockingWait(node_->Close());
+    if (audit.has_value()) {
+      BlockingWait(std::move(*audit));
+    }
     if (paths_.has_value()) {
       paths_->Stop();
     }
@@ -684,6 +695,7 @@ class NodeServiceImpl final : public NodeService {
   std::optional<ops::AccessAdmin> access_admin_;
   std::optional<ops::InvitationAdmin> invitation_admin_;
   std::optional<TreeDigestAdmin> tree_digest_;
+  std::optional<ContentAudit> content_audit_;
   ProcessAdmin process_admin_;
   std::unique_ptr<AdminServer> admin_server_;
   std::unique_ptr<HttpServer> http_;  // null: not asked for

@@ -57,6 +57,7 @@ struct NodeServiceOptions {
   uint64_t capacity_bytes = 0;                   // 0: the disk's
   uint64_t max_hints = 100'000;                  // of each kind; 1 .. 2^32
   uint64_t move_bytes_per_second = 64u << 20;    // 64 KiB .. 2^40
+  uint32_t rebuild_after_seconds = 900;          // of a dead node's copies; 0: never
   uint32_t scrub_interval_seconds = 7 * 86'400;  // 0: no scheduled scrub
   uint64_t scrub_bytes_per_second = 8u << 20;    // 64 KiB .. 2^40
   // What each client may have of the node at a time; the rest waits.

@@ -39,6 +39,7 @@ Result<StartPlan> PlanOfMembers(const NodeServiceOptions& options) {
     ring::Member member;
     member.node = node.node;
     member.weight = node.weight;
+    member.is_thin = node.is_witness;
     member.zone = node.zone;
     member.datacentre = node.datacentre;
     members.push_back(std::move(member));

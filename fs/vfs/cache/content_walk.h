@@ -1,4 +1,4 @@
-// Walks over the files of a tree and the chunks of a file, on a local-first mount.
+// Walks over the files of a tree and the chunks of a file.
 #pragma once
 
 #include <functional>
@@ -22,6 +22,7 @@ using ChunkVisitor = std::function<Task<Status>(const std::vector<FileChunk>* ch
 enum class AbsentNodes : uint8_t { kSkip, kRead };
 // Visits the file's chunks down to `lowest_level`, those of one tree node at a time. With kSkip it
 // enters a node only if that is on this machine after its visit, so it causes no traffic itself.
+// That, and AbsentBytes(), are for local-first mounts.
 Task<Status> VisitChunks(client::Client* client, const LoadedInode* file, uint8_t lowest_level,
                          const ChunkVisitor* visit, AbsentNodes absent = AbsentNodes::kSkip);
 

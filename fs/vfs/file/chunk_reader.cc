@@ -1,6 +1,7 @@
 #include "fs/vfs/file/chunk_reader.h"
 
 #include <deque>
+
 #include "fs/meta/model/posix.h"
 
 namespace kvfs::fs {

@@ -63,6 +63,7 @@ class ChunkClient::Round {
     answered_.insert(home);
     if (!reply.ok()) {
       last_error_ = reply.status();
+      errors_[home] = reply.status().code();
       has_no_room_ |= reply.status().code() == Code::kNoSpace;
     } else if (reply->stored()) {
       holders_.insert(home);
@@ -107,6 +108,34 @@ class ChunkClient::Round {
     std::lock_guard lock(mutex_);
     return last_error_.code() == Code::kBusy || placement_->Version() != electorate_.version;
   }
+  // If all holders stand in one datacentre: the replicas elsewhere that have not refused the chunk.
+  struct OtherSites {
+    std::vector<env::NodeId> homes;
+    bool may_be_slow = false;  // one of them is not known to be unreachable from here
+  };
+  OtherSites other_sites() const {
+    std::lock_guard lock(mutex_);
+    OtherSites others;
+    if (holders_.empty()) {
+      return others;
+    }
+    const std::string_view site = electorate_.SiteOf(*holders_.begin());
+    for (const env::NodeId home : electorate_.homes) {
+      if (electorate_.SiteOf(home) == site) {
+        continue;
+      }
+      if (holders_.contains(home)) {
+        return {};
+      }
+      const auto error = errors_.find(home);
+      const bool may_be_slow = error == errors_.end() || error->second == Code::kOutcomeUnknown;
+      if (may_be_slow || error->second == Code::kUnavailable) {
+        others.homes.push_back(home);
+        others.may_be_slow |= may_be_slow;
+      }
+    }
+    return others;
+  }
   std::vector<env::NodeId> holders() const {
     std::lock_guard lock(mutex_);
     return {holders_.begin(), holders_.end()};
@@ -136,6 +165,7 @@ class ChunkClient::Round {
   mutable std::mutex mutex_;  // guards the rest
   std::set<env::NodeId> answered_;
   std::set<env::NodeId> holders_;
+  std::map<env::NodeId, Code> errors_;
   size_t missing_ = 0;
   bool has_no_room_ = false;
   Status last_error_;
@@ -204,7 +234,9 @@ void ChunkClient::TakeAnswer(env::NodeId home, const Result<Bytes>& answer,
     reply = Status::InvalidArgument("invalid reply from a peer: cannot be parsed");
   }
   const Round::News news = round->Add(home, reply);
-  if (news == Round::News::kMajority || (news == Round::News::kFirst && available)) {
+  const bool may_degrade = news == Round::News::kFirst && available &&
+                           !(options_.awaits_second_site && round->other_sites().may_be_slow);
+  if (news == Round::News::kMajority || may_degrade) {
     round->EndAfter(news == Round::News::kMajority ? options_.linger_micros
                                                    : options_.degrade_micros);
   }
@@ -222,6 +254,37 @@ Task<std::shared_ptr<ChunkClient::Round>> ChunkClient::PutOnce(replication::Elec
   }
   co_await round->Wait();
   co_return round;
+}
+
+// A site counts as lost only on the word of two: this client's own link may be what has failed.
+Task<bool> ChunkClient::CoverSecondSite(std::shared_ptr<Round> round,
+                                        const pb::PutChunkRequest* request,
+                                        std::optional<ByteView> data) {
+  const Round::OtherSites others = round->other_sites();
+  if (others.homes.empty() || others.may_be_slow) {
+    co_return others.homes.empty();
+  }
+  std::vector<env::NodeId> homes = others.homes;
+  homes.insert(homes.begin(), round->holders().front());
+  const auto reached =
+      co_await relay_.CallThroughFirst(homes, Method::kSpace, Bytes(), options_.put_micros);
+  if (!reached.ok()) {
+    co_return false;
+  }
+  const auto is_reached = [&](env::NodeId home) { return reached->contains(home); };
+  if (std::ranges::none_of(others.homes, is_reached)) {
+    co_return true;
+  }
+  Bytes body = EncodePut(*request, data);
+  const auto stored = co_await relay_.CallThroughFirst(homes, Method::kPutChunk, std::move(body),
+                                                       options_.put_micros);
+  if (!stored.ok()) {
+    co_return false;
+  }
+  for (const auto& [home, answer] : *stored) {
+    TakeAnswer(home, answer, round, /*available=*/true);
+  }
+  co_return round->other_sites().homes.empty();
 }
 
 Task<Status> ChunkClient::HintAt(env::NodeId node, std::shared_ptr<const Bytes> body) {
@@ -286,7 +349,11 @@ Task<Result<ChunkClient::Stored>> ChunkClient::PutOne(pb::PutChunkRequest reques
       co_return round->last_error();
     }
     // Not at the first attempt: a lost message is no silence.
-    if (available && attempt > 0) {
+    bool may_degrade = available && attempt > 0;
+    if (may_degrade && options_.awaits_second_site) {
+      may_degrade = co_await CoverSecondSite(round, &request, data);
+    }
+    if (may_degrade) {
       Status hinted = co_await Hint(round->holders(), request, data);
       if (hinted.ok()) {
         co_return Stored{.degraded = true};

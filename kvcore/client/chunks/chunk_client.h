@@ -43,6 +43,8 @@ struct ChunkClientOptions {
   uint64_t max_window_bytes = 12u << 20;
   env::NodeId local_node = 0;        // in this process, and so read first; 0: none
   std::string datacentre;            // the own one: to others goes one message each; empty: any
+  // A put without a majority still waits for a second datacentre, unless that is unreachable.
+  bool awaits_second_site = false;
   // Of puts; never less than a majority.
   replication::Level level = replication::Level::kQuorum;
 };
@@ -123,6 +125,11 @@ class ChunkClient {
                        std::shared_ptr<Round> round, bool available);
   void TakeAnswer(env::NodeId home, const Result<Bytes>& answer,
                   const std::shared_ptr<Round>& round, bool available);
+  // Returns true once the chunk is in two datacentres, or no second one can take it. Where only this
+  // client cannot reach the second, a holder passes the chunk on.
+  Task<bool> CoverSecondSite(std::shared_ptr<Round> round,
+                             const replication::pb::PutChunkRequest* request,
+                             std::optional<ByteView> data);
   Task<Status> HintAt(env::NodeId node, std::shared_ptr<const Bytes> body);
   // The next three: chunk_reads.cc.
   Task<Result<Bytes>> Find(ChunkId id, Part part, int64_t deadline, Absence absence);

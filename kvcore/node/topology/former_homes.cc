@@ -51,6 +51,12 @@ std::vector<env::NodeId> FormerHomes::Unheard(const ring::RingView& layouts) con
       unheard.push_back(member.node);
     }
   }
+  // No person has given these up, so their branches may still come.
+  for (const ring::Member& absentee : layouts.current().spec().absentees) {
+    if (!has_heard_all && std::ranges::count(unheard, absentee.node) == 0) {
+      unheard.push_back(absentee.node);
+    }
+  }
   std::erase_if(unheard, [&](env::NodeId node) {
     return lost_.contains(node) || (since_.contains(node) && since_.at(node) >= number);
   });

@@ -71,6 +71,7 @@ class Placement {
   std::vector<env::NodeId> ChunkFallbacksOf(uint32_t partition) const {
     const Electorate replicas = ChunkElectorateOf(partition);
     std::vector<env::NodeId> nodes = FallbacksOf(partition);
+    std::erase_if(nodes, [this](env::NodeId node) { return IsThin(node); });
     for (const env::NodeId node : HomesOf(partition)) {
       if (!replicas.Includes(node) && !IsThin(node)) {
         nodes.push_back(node);

@@ -35,7 +35,20 @@ std::vector<std::vector<env::NodeId>> SiteRelay::Groups(const Electorate& electo
 Task<SiteAnswers> SiteRelay::Call(std::vector<env::NodeId> homes, Method method, Bytes body,
                                   int64_t timeout_micros) {
   const size_t turn = turn_.load(std::memory_order_relaxed);
-  const env::NodeId first = homes[turn % homes.size()];
+  const auto first = homes.begin() + static_cast<ptrdiff_t>(turn % homes.size());
+  std::rotate(homes.begin(), first, first + 1);
+  auto answers =
+      co_await CallThroughFirst(std::move(homes), method, std::move(body), timeout_micros);
+  if (!answers.ok()) {
+    turn_.store(turn + 1, std::memory_order_relaxed);
+    co_return SiteAnswers();
+  }
+  co_return std::move(*answers);
+}
+
+Task<Result<SiteAnswers>> SiteRelay::CallThroughFirst(std::vector<env::NodeId> homes, Method method,
+                                                      Bytes body, int64_t timeout_micros) {
+  const env::NodeId first = homes.front();
   pb::RelayRequest request;
   request.set_method(static_cast<uint32_t>(method));
   request.set_body(std::move(body));
@@ -51,8 +64,7 @@ Task<SiteAnswers> SiteRelay::Call(std::vector<env::NodeId> homes, Method method,
   auto reply =
       answer.ok() ? Parse<pb::RelayReply>(*answer) : Result<pb::RelayReply>(answer.status());
   if (!reply.ok()) {
-    turn_.store(turn + 1, std::memory_order_relaxed);
-    co_return answers;
+    co_return reply.status();
   }
   for (pb::RelayedAnswer& one : *reply->mutable_answers()) {
     if (std::find(homes.begin(), homes.end(), one.node()) != homes.end()) {

@@ -33,6 +33,9 @@ class SiteRelay {
   // IsRelayed.
   Task<SiteAnswers> Call(std::vector<env::NodeId> homes, Method method, Bytes body,
                          int64_t timeout_micros);
+  // The same, through the first of `homes`, wherever the others stand.
+  Task<Result<SiteAnswers>> CallThroughFirst(std::vector<env::NodeId> homes, Method method,
+                                             Bytes body, int64_t timeout_micros);
 
  private:
   Peers* const peers_;

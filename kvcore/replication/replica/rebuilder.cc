@@ -203,6 +203,9 @@ void Rebuilder::Outrank(uint32_t partition, const Listings& others) {
 
 Task<Status> Rebuilder::TakeOverOne(uint32_t partition, Bytes pk, Epoch epoch, Epoch promised,
                                     Takeover plan) {
+  if (options_.before_fetch) {
+    KVFS_CO_RETURN_IF_ERROR(options_.before_fetch());
+  }
   for (int attempt = 1;; ++attempt) {
     Status taken = co_await transfer_->Pull(pk, promised, plan.source, plan.from, plan.to);
     if (taken.ok() || attempt == kAttemptsAtPk || job_.is_stopping()) {

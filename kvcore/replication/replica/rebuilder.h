@@ -28,6 +28,7 @@ struct RebuilderOptions {
   size_t at_once = 32;             // partitions: what they wait for the disk for, they share
   env::JobBoard* jobs = nullptr;  // may be null
   env::TransferWindow* window = nullptr;  // null: no limit
+  std::function<Status()> before_fetch{};  // of each key; may be empty
 };
 
 // What one home says of a partition.

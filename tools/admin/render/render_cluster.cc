@@ -5,6 +5,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/plural.h"
+#include "kvcore/ops/copy_count.h"
 #include "tools/admin/render/key_text.h"
 #include "tools/admin/render/render.h"
 #include "tools/admin/render/render_jobs.h"
@@ -60,6 +61,7 @@ std::string StateLegend(const google::protobuf::RepeatedPtrField<admin::NodeStat
                               : code.starts_with('L') ? "stopped cleanly"
                                                       : "up";
     const char* const role = code.ends_with('J')   ? "; not in the layout"
+                             : code.ends_with('W') ? "; witness (no content)"
                              : code.ends_with('C') ? "; coordinator only (weight 0)"
                                                    : "";
     out += code + " = " + state + role + "\n";
@@ -92,6 +94,29 @@ std::string RepairText(const admin::StatusResponse& status) {
     out += Wrapped("nodes not yet confirmed in sync since their start:", never);
   } else if (oldest_millis > 0) {
     out += "replicas last confirmed in sync " + FormatMicros(1000 * oldest_millis) + " ago\n";
+  }
+  return out;
+}
+
+std::string CopiesText(const admin::ClusterStatus& cluster) {
+  const admin::Copies& copies = cluster.copies();
+  if (!cluster.has_copies()) {
+    return "";
+  }
+  if (copies.partitions_lacking() == 0) {
+    return "all content has " + Plural(copies.wanted(), "copy", "copies") + "\n";
+  }
+  return "copies are missing in " + Plural(copies.partitions_lacking(), "partition") +
+         "; the fewest is " + Count(copies.fewest()) + " of " + Count(copies.wanted()) +
+         (copies.has_seconds_left() ? "; " + ops::TimeLeftText(copies.seconds_left()) : "") + "\n";
+}
+
+json CopiesJson(const admin::Copies& copies) {
+  json out = {{"wanted", copies.wanted()},
+              {"fewest", copies.fewest()},
+              {"partitions_lacking", copies.partitions_lacking()}};
+  if (copies.has_seconds_left()) {
+    out["seconds_left"] = copies.seconds_left();
   }
   return out;
 }
@@ -173,6 +198,7 @@ json NodeJson(const admin::NodeStatus& node) {
                 {"read_only", node.read_only()},
                 {"read_only_reason", node.read_only_reason()},
                 {"suspect_partitions", node.suspect_partitions()},
+                {"missing_chunks", node.missing_chunks()},
                 {"stuck_jobs", JobsJson(node.stuck_jobs())},
                 {"layout_number", node.layout_number()},
                 {"layout_hash", Hash(node.layout_hash())}});
@@ -191,14 +217,18 @@ json ClusterJson(const admin::ClusterStatus& cluster) {
                         {"advice", warning.advice()},
                         {"is_note", warning.is_note()}});
   }
-  return {{"node_id", cluster.node_id()},
-          {"layout_number", cluster.layout_number()},
-          {"layout_hash", Hash(cluster.layout_hash())},
-          {"partitions", cluster.partitions()},
-          {"replicas", cluster.replicas()},
-          {"without_majority", cluster.without_majority()},
-          {"not_whole", cluster.not_whole()},
-          {"warnings", warnings}};
+  json out = {{"node_id", cluster.node_id()},
+              {"layout_number", cluster.layout_number()},
+              {"layout_hash", Hash(cluster.layout_hash())},
+              {"partitions", cluster.partitions()},
+              {"replicas", cluster.replicas()},
+              {"without_majority", cluster.without_majority()},
+              {"not_whole", cluster.not_whole()},
+              {"warnings", warnings}};
+  if (cluster.has_copies()) {
+    out["copies"] = CopiesJson(cluster.copies());
+  }
+  return out;
 }
 
 json LayoutJson(const ring::Layout& layout) {
@@ -252,7 +282,7 @@ std::string ClusterText(const admin::StatusResponse& status) {
     out += Plural(cluster.not_whole(), "partition") + " with an unreachable replica, " +
            Count(cluster.without_majority()) + " without a quorum\n";
   }
-  return out + RepairText(status) + WarningsText(cluster);
+  return out + CopiesText(cluster) + RepairText(status) + WarningsText(cluster);
 }
 
 json ToJson(const admin::MembersResponse& members) {

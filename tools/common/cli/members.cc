@@ -34,7 +34,7 @@ Status Wrong(std::string_view word, const std::string& why) {
   return Status::InvalidArgument("'" + std::string(word) + "' " + why);
 }
 
-// One of "zone=a", "datacentre=d", "weight=2".
+// One of "zone=a", "datacentre=d", "weight=2", "role=witness".
 Status ParseAttribute(std::string_view text, NodeAddress* member) {
   const size_t equals = text.find('=');
   const std::string_view name = text.substr(0, equals);
@@ -51,7 +51,13 @@ Status ParseAttribute(std::string_view text, NodeAddress* member) {
     }
     return Status::Ok();
   }
-  return Wrong(text, "is not a node attribute; use zone=NAME, datacentre=NAME or weight=NUMBER");
+  if (name == "role" && value == "witness") {
+    member->is_witness = true;
+    return Status::Ok();
+  }
+  return Wrong(text,
+               "is not a node attribute; use zone=NAME, datacentre=NAME, weight=NUMBER or "
+               "role=witness");
 }
 
 bool ParseNode(std::string_view text, uint64_t* node) {

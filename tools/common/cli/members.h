@@ -23,6 +23,7 @@ struct NodeAddress {
   std::string zone;     // what fails together; may be empty
   std::string datacentre;
   uint32_t weight = 1;  // share of the partitions; 0: keeps none
+  bool is_witness = false;  // it votes and stores keys, but no chunks
 
   bool operator==(const NodeAddress&) const = default;
 };

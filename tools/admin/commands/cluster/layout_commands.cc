@@ -46,6 +46,12 @@ Result<Change> ChangeOf(Change::Kind kind, const std::string& word, const Cluste
   change.kind = kind;
   if (const ring::Member* const member = layout.FindMember(known.value_or(node.node))) {
     change.member = *member;
+    if (node.is_witness && !member->is_thin) {
+      return Status::InvalidArgument("node " + std::to_string(member->node) +
+                                     " stores content; remove it, and then add the witness");
+    }
+  } else if (const ring::Member* const absentee = layout.FindAbsentee(known.value_or(node.node))) {
+    change.member = *absentee;
   } else if (layout.spec().datacentres.size() == 1) {
     change.member.datacentre = layout.spec().datacentres.front().name;
   } else if (node.datacentre.empty()) {
@@ -53,6 +59,7 @@ Result<Change> ChangeOf(Change::Kind kind, const std::string& word, const Cluste
         "'" + word + "' names no datacentre, and the cluster has several; append /datacentre=NAME");
   }
   change.member.node = node.node;
+  change.member.is_thin |= node.is_witness;
   if (word.find("/weight=") != std::string::npos) {
     change.member.weight = node.weight;
   }
@@ -334,6 +341,7 @@ Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& plan_flags, b
     one->set_datacentre(change.member.datacentre);
     one->set_zone(change.member.zone);
     one->set_replaced(change.replaced);
+    one->set_is_thin(change.kind == Change::Kind::kJoin && change.member.is_thin);
     if (change.kind == Change::Kind::kSetDatacentre) {
       one->set_datacentre(change.datacentre.name);
       one->set_replicas(change.datacentre.replication_factor);

@@ -1,0 +1,118 @@
+#include "kvcore/ops/copy_count.h"
+
+#include <algorithm>
+#include <set>
+
+namespace kvfs::ops {
+namespace {
+
+using Replica = std::pair<uint32_t, env::NodeId>;  // of a partition
+
+// A node that is filling its store has a copy once that equals the copy of a node that is not.
+std::set<Replica> FindIncomplete(const admin::CompareHomesResponse& comparison,
+                                 const std::vector<admin::NodeStatus>& lines) {
+  const auto is_filling = [&](const admin::HomeSums& home) {
+    const auto line = std::ranges::find(lines, home.node_id(), &admin::NodeStatus::node_id);
+    return line != lines.end() && line->may_lack_chunks();
+  };
+  std::set<Replica> incomplete;
+  for (const admin::PartitionOfHomes& partition : comparison.partitions()) {
+    for (const admin::HomeSums& home : partition.homes()) {
+      const auto confirms = [&](const admin::HomeSums& other) {
+        return !is_filling(other) && other.chunks() == home.chunks();
+      };
+      if (partition.differs_in_chunks() && !home.chunks().empty() &&
+          std::ranges::none_of(partition.homes(), confirms)) {
+        incomplete.emplace(partition.partition(), home.node_id());
+      }
+    }
+  }
+  return incomplete;
+}
+
+std::set<env::NodeId> FindAnswering(const std::vector<admin::NodeStatus>& lines) {
+  std::set<env::NodeId> nodes;
+  for (const admin::NodeStatus& line : lines) {
+    if (line.answers()) {
+      nodes.insert(line.node_id());
+    }
+  }
+  return nodes;
+}
+
+}  // namespace
+
+void CountIncomplete(const admin::CompareHomesResponse& comparison,
+                     std::vector<admin::NodeStatus>* lines) {
+  for (const auto& [partition, node] : FindIncomplete(comparison, *lines)) {
+    const auto line = std::ranges::find(*lines, node, &admin::NodeStatus::node_id);
+    line->set_incomplete_partitions(line->incomplete_partitions() + 1);
+  }
+}
+
+admin::Copies CountCopies(const ring::RingView& layouts,
+                          const std::vector<admin::NodeStatus>& lines,
+                          const admin::CompareHomesResponse& comparison) {
+  const std::set<Replica> incomplete = FindIncomplete(comparison, lines);
+  const std::set<env::NodeId> answering = FindAnswering(lines);
+  const ring::Layout& layout = layouts.current();
+  admin::Copies copies;
+  copies.set_wanted(static_cast<uint32_t>(layout.ChunkReplicas(0).size()));
+  copies.set_fewest(copies.wanted());
+  for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
+    uint32_t count = 0;
+    for (const env::NodeId node : layout.ChunkReplicas(partition)) {
+      count += answering.contains(node) && !incomplete.contains({partition, node}) ? 1 : 0;
+    }
+    copies.set_fewest(std::min(copies.fewest(), count));
+    copies.set_partitions_lacking(copies.partitions_lacking() + (count < copies.wanted() ? 1 : 0));
+  }
+  for (const admin::NodeStatus& line : lines) {
+    if (line.has_seconds_left()) {
+      copies.set_seconds_left(std::max(copies.seconds_left(), line.seconds_left()));
+    }
+  }
+  return copies;
+}
+
+void WarnOfDeparted(const ring::RingView& layouts, const std::vector<admin::NodeStatus>& lines,
+                    admin::ClusterStatus* status) {
+  const std::set<env::NodeId> answering = FindAnswering(lines);
+  for (const ring::Member& member : layouts.current().members()) {
+    if (member.weight > 0 && !answering.contains(member.node) &&
+        layouts.newest().FindMember(member.node) == nullptr) {
+      const admin::Copies& copies = status->copies();
+      admin::Warning* const warning = status->add_warnings();
+      warning->set_kind("missing-copies");
+      warning->set_message(
+          "The copies of node " + std::to_string(member.node) + " are being rebuilt on the others" +
+          (copies.has_seconds_left() ? "; " + TimeLeftText(copies.seconds_left()) : "") + ".");
+      warning->set_advice("Keep the other nodes up; `kvfs-admin transfers` shows the progress.");
+    }
+  }
+  for (const ring::Member& absentee : layouts.newest().spec().absentees) {
+    if (!answering.contains(absentee.node)) {
+      const std::string node = std::to_string(absentee.node);
+      admin::Warning* const warning = status->add_warnings();
+      warning->set_kind("node-down");
+      warning->set_message("Node " + node + " is down, and the others have taken its share.");
+      warning->set_advice(
+          "Start it, and it takes a share again. If it is gone for good, run `kvfs-admin leave " +
+          node + "`; deleted files keep their space until then.");
+    }
+  }
+}
+
+std::string TimeLeftText(uint64_t seconds) {
+  constexpr uint64_t kMinuteSeconds = 60;
+  constexpr uint64_t kHourSeconds = 3600;
+  if (seconds >= 2 * kHourSeconds) {
+    return "about " + std::to_string(seconds / kHourSeconds) + " h left";
+  }
+  if (seconds >= 2 * kMinuteSeconds) {
+    return "about " + std::to_string(seconds / kMinuteSeconds) + " min left";
+  }
+  return "about " + std::to_string(std::max<uint64_t>(seconds, 1)) + " s left";
+}
+
+}  // namespace kvfs::ops

@@ -1,0 +1,29 @@
+// Counts the copies of content that exist, as opposed to those that a layout asks for. Pure.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "kvcore/proto/admin.pb.h"
+#include "kvcore/ring/ring_view.h"
+
+namespace kvfs::ops {
+
+// Sets `incomplete_partitions` of the nodes that are being refilled.
+void CountIncomplete(const admin::CompareHomesResponse& comparison,
+                     std::vector<admin::NodeStatus>* lines);
+
+// During a layout change, the new replicas do not count yet.
+admin::Copies CountCopies(const ring::RingView& layouts,
+                          const std::vector<admin::NodeStatus>& lines,
+                          const admin::CompareHomesResponse& comparison);
+
+// Warns of the unreachable nodes that have left the layout while their copies or writes still
+// matter.
+void WarnOfDeparted(const ring::RingView& layouts, const std::vector<admin::NodeStatus>& lines,
+                    admin::ClusterStatus* status);
+
+// Returns a text such as "about 4 min left".
+std::string TimeLeftText(uint64_t seconds);
+
+}  // namespace kvfs::ops
