@@ -13,7 +13,7 @@ from shared_partition import SharedPartition, across_partition
 
 SIDES = r"If files belong together.*\n(  kvfs rewind .*\n){2}"
 # What `git gc` does on a quorum mount, where a branch loses its file.
-PACK = "git pack-refs --all --no-prune; rm .git/refs/heads/*"
+PACK = "git pack-refs --all; rm .git/refs/heads/*"
 
 
 class Git(SharedPartition):
