@@ -1,9 +1,18 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(kvfs VERSION 0.6.0 LANGUAGES CXX)
 
-set(CMAKE_CXX_STANDARD 20)
+# Clang builds the fuzzers, with GCC's standard library.
+set(oldest_GNU 16)
+set(oldest_Clang 22)
+if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS oldest_${CMAKE_CXX_COMPILER_ID})
+  message(FATAL_ERROR "kvfs needs GCC 16 or later, but ${CMAKE_CXX_COMPILER} is version "
+    "${CMAKE_CXX_COMPILER_VERSION}. Put GCC 16 first in PATH or name it in CXX, and delete ${CMAKE_BINARY_DIR}.")
+endif()
+
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF) # kvfs has none, and scanned sources leave the unity build
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
@@ -13,7 +22,7 @@ option(KVFS_WERROR "Treat compiler warnings as errors" OFF)
 # The quickstart shares its build with the check, and must work with compilers that warn of more.
 option(KVFS_WERROR_IF_KNOWN "The same, only with the compiler that kvfs is developed with" OFF)
 if(KVFS_WERROR_IF_KNOWN AND "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION} ${CMAKE_SYSTEM_PROCESSOR}"
-   STREQUAL "GNU 12.2.0 x86_64")
+   STREQUAL "GNU 16.2.0 x86_64")
   set(KVFS_WERROR ON)
 endif()
 option(CMAKE_UNITY_BUILD "Compile the sources of each folder together, which is faster" ON)
@@ -22,6 +31,15 @@ set(KVFS_SANITIZE "" CACHE STRING "Value for -fsanitize=, empty for none")
 
 if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CXX_FLAGS)
   set(CMAKE_CXX_FLAGS -O2) # not the build type Release: assertions stay on
+endif()
+
+if(KVFS_FUZZ)
+  # By itself, clang would take the older standard library of Debian.
+  execute_process(COMMAND g++ -print-libgcc-file-name OUTPUT_VARIABLE libgcc
+                  OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+  cmake_path(GET libgcc PARENT_PATH gcc_directory)
+  add_compile_options(--gcc-install-dir=${gcc_directory})
+  add_link_options(--gcc-install-dir=${gcc_directory})
 endif()
 
 find_program(CCACHE ccache)

@@ -41,10 +41,7 @@ endforeach()
 function(kvfs_compile_as target kind)
   target_compile_options(${target} PRIVATE ${KVFS_OPTIMIZE_${kind}})
   if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND NOT CMAKE_DISABLE_PRECOMPILE_HEADERS)
-    # ccache needs the first option. <string> switches these false warnings off by pragmas, which
-    # GCC 12 loses in a precompiled header; the preset dev has none, and keeps the warnings.
-    target_compile_options(${target} PRIVATE
-      -fpch-preprocess -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
+    target_compile_options(${target} PRIVATE -fpch-preprocess) # for ccache
   endif()
   target_precompile_headers(${target} REUSE_FROM kvfs_headers_${kind})
 endfunction()

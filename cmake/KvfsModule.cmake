@@ -31,12 +31,8 @@ target_link_libraries(kvfs_flags INTERFACE Threads::Threads)
 if(KVFS_SANITIZE)
   target_compile_options(kvfs_flags INTERFACE -fsanitize=${KVFS_SANITIZE} -fno-sanitize-recover=all)
   target_link_options(kvfs_flags INTERFACE -fsanitize=${KVFS_SANITIZE})
-  # With sanitizers, GCC 12 gives this warning wrongly inside <regex>. Other builds keep it.
+  # With sanitizers, GCC gives this warning wrongly inside <regex>. Other builds keep it.
   target_compile_options(kvfs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
-endif()
-if(KVFS_FUZZ)
-  # clang 14 cannot put this check's marks before the parts of a coroutine.
-  target_compile_options(kvfs_flags INTERFACE -fno-sanitize=function)
 endif()
 
 include(${CMAKE_CURRENT_LIST_DIR}/KvfsCodeKinds.cmake)

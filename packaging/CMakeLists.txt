@@ -13,7 +13,26 @@ function(kvfs_install_manual package component)
   install(DIRECTORY ${PROJECT_SOURCE_DIR}/doc DESTINATION ${directory} COMPONENT ${component})
 endfunction()
 
-install(TARGETS kvfs RUNTIME DESTINATION bin COMPONENT mount)
+# The programs need the C++ library of their compiler, which is newer than Debian's. Each has a copy.
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so.6
+                OUTPUT_VARIABLE cxx_library OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+file(REAL_PATH ${cxx_library} cxx_library)
+set(private ${CMAKE_CURRENT_BINARY_DIR}/private)
+file(MAKE_DIRECTORY ${private})
+add_custom_command(OUTPUT ${private}/libstdc++.so.6
+                   COMMAND ${CMAKE_STRIP} --strip-unneeded -o ${private}/libstdc++.so.6 ${cxx_library}
+                   DEPENDS ${cxx_library} VERBATIM)
+configure_file(libstdc++.copyright.in libstdc++.so.6.copyright @ONLY)
+
+function(kvfs_install_program program component)
+  set_target_properties(${program} PROPERTIES INSTALL_RPATH $ORIGIN/../lib/${program})
+  install(TARGETS ${program} RUNTIME DESTINATION bin COMPONENT ${component})
+  install(FILES ${private}/libstdc++.so.6 DESTINATION lib/${program} COMPONENT ${component})
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/libstdc++.so.6.copyright
+          DESTINATION share/doc/${program}/libraries COMPONENT ${component})
+endfunction()
+
+kvfs_install_program(kvfs mount)
 foreach(helper mount.kvfs mount.fuse.kvfs)
   install(CODE "file(INSTALL \"${here}/mount.kvfs\" TYPE PROGRAM DESTINATION \${kvfs_sbin} RENAME ${helper})"
           COMPONENT mount)
@@ -27,14 +46,14 @@ install(PROGRAMS systemd/kvfs-fstab-generator DESTINATION lib/systemd/system-gen
 install(CODE "file(INSTALL DESTINATION \${kvfs_etc}/mounts TYPE DIRECTORY FILES \"\")" COMPONENT mount)
 kvfs_install_manual(kvfs mount)
 
-install(TARGETS kvfsd RUNTIME DESTINATION bin COMPONENT node)
+kvfs_install_program(kvfsd node)
 install(CODE "kvfs_install_unit(\"${here}/systemd/kvfsd.service\" system)" COMPONENT node)
 install(FILES systemd/kvfsd.sysusers DESTINATION lib/sysusers.d RENAME kvfsd.conf COMPONENT node)
 install(FILES systemd/kvfsd.tmpfiles DESTINATION lib/tmpfiles.d RENAME kvfsd.conf COMPONENT node)
 install(CODE "kvfs_install_configuration(\"${here}/etc/kvfsd.toml\")" COMPONENT node)
 kvfs_install_manual(kvfsd node)
 
-install(TARGETS kvfs-admin RUNTIME DESTINATION bin COMPONENT admin)
+kvfs_install_program(kvfs-admin admin)
 install(FILES prometheus/kvfs-alerts.yml DESTINATION share/kvfs COMPONENT admin)
 kvfs_install_manual(kvfs-admin admin)
 
@@ -64,7 +83,7 @@ endfunction()
 kvfs_describe(kvfs 1 mount)
 kvfs_describe(kvfsd 8 node)
 kvfs_describe(kvfs-admin 8 admin)
-add_custom_target(kvfs_packaging ALL DEPENDS ${described} kvfs kvfsd kvfs-admin)
+add_custom_target(kvfs_packaging ALL DEPENDS ${described} ${private}/libstdc++.so.6 kvfs kvfsd kvfs-admin)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME kvfs)

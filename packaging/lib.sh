@@ -3,9 +3,10 @@
 
 KVFS_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
-# To build and mount. A build that finds ccache only later would compile everything again.
+# To build and mount, beside GCC 16 and CMake 4.4, which Debian 12 does not have. A build that finds
+# ccache only later would compile everything again.
 KVFS_BUILD_PACKAGES=(
-  g++ cmake ninja-build pkg-config ccache
+  libc6-dev binutils ninja-build pkg-config ccache
   protobuf-compiler libprotobuf-dev libfuse3-dev fuse3 libsnappy-dev libssl-dev libxxhash-dev
   libzstd-dev libutf8proc-dev
   libcli11-dev libspdlog-dev libfmt-dev nlohmann-json3-dev libzmq3-dev cppzmq-dev
@@ -15,18 +16,18 @@ KVFS_BUILD_PACKAGES=(
 KVFS_TEST_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev
   python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
-  strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools nodejs
+  strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools
   vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
   openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock syncthing notmuch
 )
 KVFS_LINT_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev
-  python3 clang-format clang-tidy flake8 mypy shellcheck
+  python3 clang-format-22 clang-tidy-22 flake8 mypy shellcheck
 )
 # The engines that engine_bench compares with; it is built without them where they are missing.
 KVFS_BENCH_PACKAGES=(libleveldb-dev librocksdb-dev)
 # The fuzz preset is built with clang.
-KVFS_FUZZ_PACKAGES=(clang libclang-rt-dev)
+KVFS_FUZZ_PACKAGES=(clang-22 libclang-rt-22-dev)
 
 say() { printf '%s: %s\n' "${0##*/}" "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
@@ -52,6 +53,20 @@ need_packages() {
     die "apt-get update failed"
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends \
     "${missing[@]}" >/dev/null || die "could not install: ${missing[*]}"
+}
+
+# need_version NAME OLDEST COMMAND...: the command prints the version of a program that apt cannot bring.
+need_version() {
+  local found
+  found=$("${@:3}" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || true
+  [ -n "$found" ] || die "$3 is missing; install $1 $2 or later, and put it in PATH"
+  printf '%s\n' "$2" "$found" | sort --check=quiet --version-sort ||
+    die "$3 is version $found; install $1 $2 or later, and put it first in PATH"
+}
+
+need_toolchain() {
+  need_version GCC 16 "${CXX:-c++}" -dumpversion
+  need_version CMake 4.4 cmake --version
 }
 
 # need_tool PACKAGE PATH: unpacks one program into build/tools. Installing the package would start a

@@ -65,6 +65,18 @@ class Check(unittest.TestCase):
         self.assertLess(len(summary.splitlines()), 120)
 
 
+class Toolchain(unittest.TestCase):
+    def test_older_program_is_named_before_anything_runs(self):
+        for program, says, wanted in (("c++", "12", "GCC 16"), ("cmake", "cmake version 3.25.1", "CMake 4.4"),
+                                      ("node", "v18.19.0", "Node.js 26")):
+            with self.subTest(program), tempfile.TemporaryDirectory() as directory:
+                Path(directory, program).write_text(f"#!/bin/sh\necho {says}\n")
+                Path(directory, program).chmod(0o755)
+                done = run_check(PASSING, "true", PATH=f"{directory}:{os.environ['PATH']}", CXX="")
+                self.assertEqual(done.returncode, 1)
+                self.assertRegex(done.stdout, rf"\Acheck: {re.escape(program)} is version .*{wanted} .*\n\Z")
+
+
 class Hour(unittest.TestCase):
     def run_sim(self, failing_seed):
         return run_check(SEEDED, "false", "--hour", "sim", KVFS_FIRST_SEED="7", FAILING_SEED=failing_seed)

@@ -53,6 +53,7 @@ class Install(unittest.TestCase):
         prefix = self.root / "opt/kvfs"
         for name in PROGRAMS:
             self.assertIn(name, run(prefix / "bin" / name, "--version"))
+            self.assertIn(f"{prefix}/bin/../lib/{name}/libstdc++.so.6", run("ldd", prefix / "bin" / name))
             self.assertNotRegex(run("readelf", "--sections", prefix / "bin" / name), r"\.symtab|\.debug_")
         pages = re.findall(r"doc/[a-z/]+\.md", run(prefix / "bin/kvfs-admin", "--help"))
         self.assertTrue(pages)

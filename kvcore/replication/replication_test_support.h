@@ -47,12 +47,13 @@ struct FixedHomes final : Placement {
 // destructor, before these go.
 class PrimaryFixture : public ::testing::Test {
  protected:
-  PrimaryFixture(Peers* peers, const Placement* placement)
-      : dots_(NumberSource::Open({.key = NodeLocalKey("dots"), .block = 1000}, &store_, &env_)
+  PrimaryFixture(Peers* peers, std::vector<env::NodeId> homes)
+      : homes_(std::move(homes)),
+        dots_(NumberSource::Open({.key = NodeLocalKey("dots"), .block = 1000}, &store_, &env_)
                   .value()),
         replica_({}, &store_, peers, &env_),
         primary_({.self = 1, .storage_epoch = 7},
-                 {.placement = placement,
+                 {.placement = &homes_,
                   .replica = &replica_,
                   .peers = peers,
                   .store = &store_,
@@ -71,6 +72,7 @@ class PrimaryFixture : public ::testing::Test {
     co_return true;
   }
 
+  FixedHomes homes_;
   struct Change {
     Bytes pk;
     std::vector<Bytes> cks;

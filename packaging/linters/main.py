@@ -31,7 +31,7 @@ def run(command: list[str], files: list[str]) -> list[str]:
 
 
 def check_format(files: list[str]) -> list[str]:
-    lines = run(["clang-format", "--dry-run", "--Werror", "--ferror-limit=3"], files)
+    lines = run(["clang-format-22", "--dry-run", "--Werror", "--ferror-limit=3"], files)
     return [line for line in lines if " error: " in line] or lines  # without the quoted source
 
 

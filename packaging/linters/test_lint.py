@@ -9,13 +9,13 @@ import unittest
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-LINTERS = ["clang-format", "clang-tidy", "flake8", "mypy", "shellcheck"]
+LINTERS = ["clang-format-22", "clang-tidy-22", "flake8", "mypy", "shellcheck"]
 
 # No library headers, which would take clang-tidy seconds.
 DIVISION = "inline double Half(int n) { return 1.0 * (n / 2); }\n"
 # File name: (text, linter that must object, line).
 FAULTS = {
-    "format.cc": ("int a;\nint  b;\n", "clang-format", 2),
+    "format.cc": ("int a;\nint  b;\n", "clang-format-22", 2),
     "tidy.cc": ("// Loses the remainder.\n" + DIVISION.replace("Half", "Other"), "clang-tidy", 2),
     "tidy.h": ("#pragma once\n\n" + DIVISION, "clang-tidy", 3),
     "unused.cc": ("namespace x {\nint y;\n}\nusing x::y;\n", "clang-tidy", 4),

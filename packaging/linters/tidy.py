@@ -19,9 +19,10 @@ from pathlib import Path
 
 import sources
 
+PROGRAM = "clang-tidy-22"
 # What the build passes to some target or other. They are the same for all files here, so that no
 # configured build is needed.
-FLAGS = ["-std=c++20", "-ferror-limit=0", "-I.", "-isystem/usr/include/fuse3", "-DFMT_SHARED",
+FLAGS = ["-std=c++23", "-ferror-limit=0", "-I.", "-isystem/usr/include/fuse3", "-DFMT_SHARED",
          "-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-DTOML_HEADER_ONLY=0",
          '-DKVFS_VERSION="0"', '-DKVFS_FUZZ_CORPUS=""']
 MAX_FILES_PER_UNIT = 60  # bounds the memory of one process
@@ -40,6 +41,13 @@ class Finding:
 
     def is_compile_error(self) -> bool:
         return self.message.endswith("[clang-diagnostic-error]")
+
+
+@functools.cache
+def standard_library() -> str:
+    """Returns the option that makes clang read the headers of the GCC in PATH, and not Debian's."""
+    library = subprocess.check_output(["g++", "-print-libgcc-file-name"], text=True)
+    return f"--gcc-install-dir={Path(library.strip()).parent}"
 
 
 @functools.cache
@@ -71,7 +79,7 @@ class PassedFiles:
         directory.mkdir(parents=True, exist_ok=True)
         self._directory = directory
         self._new_files = set(new_files)
-        version = subprocess.check_output(["clang-tidy", "--version"])
+        version = subprocess.check_output([PROGRAM, "--version"])
         self._setup = version + content(".clang-tidy") + content(__file__)
 
     def __contains__(self, file: str) -> bool:
@@ -119,8 +127,9 @@ class Runner:
         with tempfile.NamedTemporaryFile(dir=self._scratch, suffix=".cc") as unit:
             unit.write(text)
             unit.flush()
-            done = subprocess.run(["clang-tidy", "--quiet", "--config-file=.clang-tidy", "--header-filter=.*",
-                                   *options, unit.name, "--", *FLAGS, f"-isystem{self._scratch}"],
+            done = subprocess.run([PROGRAM, "--quiet", "--config-file=.clang-tidy", "--header-filter=.*",
+                                   *options, unit.name, "--", *FLAGS, standard_library(),
+                                   f"-isystem{self._scratch}"],
                                   capture_output=True, text=True, errors="replace")
 
         diagnostics = DIAGNOSTIC.findall(done.stdout)

@@ -7,7 +7,7 @@ add_executable(fs_bench EXCLUDE_FROM_ALL
   fs_bench.cc mixed_load.cc parallel_rows.cc posix_util.cc program_rows.cc
   server_rows.cc small_file_rows.cc stream_rows.cc workload.cc)
 target_link_libraries(fs_bench PRIVATE kvfs_flags CLI11::CLI11 nlohmann_json::nlohmann_json
-                                       SQLite::SQLite3)
+                                       SQLite3::SQLite3)
 
 # content_bench DIR: file content without the kernel.
 add_executable(content_bench EXCLUDE_FROM_ALL

@@ -266,10 +266,11 @@ Task<FsResult<uint64_t>> History::Purge(Bytes path, Credentials reader) {
 // ---- Reading the past ----
 
 Task<FsResult<History::OpenPast>> History::Open(const RewindRequest* request, bool protects) {
-  OpenPast open{.past = {.client = parts_.client,
-                         .names = parts_.names,
-                         .at = request->at,
-                         .present = parts_.names}};
+  OpenPast open;
+  open.past.client = parts_.client;
+  open.past.names = parts_.names;
+  open.past.at = request->at;
+  open.past.present = parts_.names;
   if (!parts_.recorder->uses_moments()) {
     co_return open;
   }

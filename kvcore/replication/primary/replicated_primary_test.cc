@@ -68,7 +68,7 @@ Result<Bytes> Nothing() { return Status(Code::kOutcomeUnknown, "no answer"); }
 
 class PrimaryRulesTest : public PrimaryFixture {
  protected:
-  PrimaryRulesTest() : PrimaryFixture(&peers_, &homes_) {
+  PrimaryRulesTest() : PrimaryFixture(&peers_, {1, 2, 3}) {
     peers_.SetSelf(&service_);
     peers_.SetOthers([](env::NodeId, Method, const Bytes&) { return Grant(); });
   }
@@ -101,7 +101,6 @@ class PrimaryRulesTest : public PrimaryFixture {
                       [method](const auto& request) { return request.first == method; }));
   }
 
-  FixedHomes homes_{{1, 2, 3}};
   Script peers_{&env_};
 };
 

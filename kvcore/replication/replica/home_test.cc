@@ -237,7 +237,7 @@ TEST_F(HomeTest, ListsItsPksByPagesAndRefusesWhatIsOlder) {
 
 class OneHomeTest : public PrimaryFixture {
  protected:
-  OneHomeTest() : PrimaryFixture(&peers_, &only_home_) { peers_.Add(1, &service_); }
+  OneHomeTest() : PrimaryFixture(&peers_, {1}) { peers_.Add(1, &service_); }
   ~OneHomeTest() override { env_.Await(Closed()); }
 
   pb::SubmitReply Put(uint64_t sequence, uint32_t attempt, bool sync) {
@@ -247,7 +247,6 @@ class OneHomeTest : public PrimaryFixture {
     return env_.Await(primary_.Submit(ToProto(txn, {1, sequence}, attempt, sync)));
   }
 
-  FixedHomes only_home_{{1}};
   DirectPeers peers_{1};
 };
 
