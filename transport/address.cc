@@ -61,7 +61,7 @@ std::string SourceFor(const std::string& host, const std::string& port) {
 }
 
 void AddOnce(std::string address, std::vector<std::string>* addresses) {
-  if (!address.empty() && std::ranges::count(*addresses, address) == 0) {
+  if (!address.empty() && !std::ranges::contains(*addresses, address)) {
     addresses->push_back(std::move(address));
   }
 }
@@ -156,7 +156,7 @@ bool ArrivesAt(const std::string& endpoint, const std::string& bound,
   }
   const bool accepts_family = bound.starts_with('[') || !endpoint.starts_with('[');
   return accepts_family && PortOf(endpoint) == PortOf(bound) &&
-         (IsLoopback(endpoint) || std::ranges::count(own, endpoint) != 0);
+         (IsLoopback(endpoint) || std::ranges::contains(own, endpoint));
 }
 
 }  // namespace kvfs::transport

@@ -27,7 +27,7 @@ constexpr int kSweepMillis = 10;
 constexpr uint64_t kBytesUpToReady = 64 + (2 + 168) + (2 + 30);
 
 uint64_t SocketInode(int fd) {
-  struct stat status {};
+  struct stat status{};
   return fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
 }
 

@@ -154,7 +154,7 @@ void PathFinder::TakeInput(const std::vector<LinkState>& links) {
     lans_ = OwnLans();
     const auto before = std::exchange(own_addresses_, OwnAddresses(parts_.port));
     if (std::ranges::any_of(before, [this](const std::string& address) {
-          return std::ranges::count(own_addresses_, address) == 0;
+          return !std::ranges::contains(own_addresses_, address);
         })) {
       doubtful_until_micros_ = Now() + kDoubtMicros;
       // A connection from the lost address is dead, which the peer's new ones would hide.
@@ -251,7 +251,7 @@ std::map<PathFinder::Target, const LinkState*> PathFinder::ChooseTargets(
     for (const auto* const candidates : sources) {
       for (const std::string& address : *candidates) {
         // Two machines can have the same private address.
-        if (std::ranges::count(own_addresses_, address) == 0 &&
+        if (!std::ranges::contains(own_addresses_, address) &&
             IsBetter(address, link, lans_, Now() < doubtful_until_micros_)) {
           targets[{link.node, address}] = &link;
         }

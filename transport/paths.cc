@@ -64,7 +64,7 @@ bool IsBetter(const std::string& candidate, const LinkState& link, const std::ve
     return candidate != link.endpoint && (kind < present || (may_be_dead && kind == present));
   }
   // A visitor looks for its own best path, and is probably behind NAT.
-  return std::ranges::count(link.dialled, candidate) == 0 &&
+  return !std::ranges::contains(link.dialled, candidate) &&
          (!link.is_visiting || is_doubtful || kind == PathKind::kLan);
 }
 
@@ -89,7 +89,7 @@ AddressNews DecodeAddresses(ByteView body) {
   std::istringstream words{Bytes(body.substr(body.empty() ? 0 : 1))};
   for (std::string word; news.addresses.size() < kMaxToldAddresses && words >> word;) {
     const std::string port = PortOf(word);
-    if (word.size() <= kMaxAddressBytes && word.find('%') == std::string::npos && IsNumeric(word) &&
+    if (word.size() <= kMaxAddressBytes && !word.contains('%') && IsNumeric(word) &&
         !IsLoopback(word) && !IsWildcard(word) && !port.empty() &&
         port.find_first_not_of("0123456789") == std::string::npos) {
       news.addresses.push_back(word);

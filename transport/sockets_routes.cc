@@ -21,7 +21,7 @@ std::vector<std::string> Sockets::EndpointsOf(const PeerAddress& peer) const {
   std::vector<std::string> endpoints = resolver_.Cached(peer.address);
   for (const std::string& address : peer.alternatives) {
     for (std::string& endpoint : resolver_.Cached(address)) {
-      if (std::ranges::count(endpoints, endpoint) == 0) {
+      if (!std::ranges::contains(endpoints, endpoint)) {
         endpoints.push_back(std::move(endpoint));
       }
     }
@@ -90,7 +90,7 @@ void Sockets::DialResolved() {
       const auto endpoints =
           connection.has_value() ? EndpointsOf(connection->address) : std::vector<std::string>();
       if (!endpoints.empty() && connection->dialling != Dialling::kOff &&
-          std::ranges::count(endpoints, endpoint) == 0 && !IsConnected(key)) {
+          !std::ranges::contains(endpoints, endpoint) && !IsConnected(key)) {
         switchboard_->Redial(key);
       }
     }

@@ -30,7 +30,7 @@ class FsckNumbersTest : public ::testing::Test {
     fs_.Remount();
   }
   bool Finds(Kind kind) {
-    return std::ranges::count(fs_.Fsck().problems, kind, &FsckProblem::kind) > 0;
+    return std::ranges::contains(fs_.Fsck().problems, kind, &FsckProblem::kind);
   }
   // `offline`: as on an unmounted standalone store; else as on a cluster.
   void Repair(bool offline) {

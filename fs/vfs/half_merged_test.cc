@@ -24,7 +24,7 @@ class WithholdingClient final : public client::ForwardingClient {
     std::vector<client::Item> present = co_await Items(directory);
     ChangeSet changes;
     for (const client::Item& item : present) {
-      if (std::ranges::count(items, item.ck, &client::Item::ck) == 0) {
+      if (!std::ranges::contains(items, item.ck, &client::Item::ck)) {
         changes.Erase(directory, item.ck);
       }
     }

@@ -29,7 +29,7 @@ Bytes ExactItem::ReplacingCk() const {
 
 std::optional<client::Item> ExactItem::Shown() const {
   versioning::VersionedValue value;
-  if (trunk_.has_value() && std::ranges::count(journal_, ReplacingCk(), &client::Item::ck) == 0) {
+  if (trunk_.has_value() && !std::ranges::contains(journal_, ReplacingCk(), &client::Item::ck)) {
     value.siblings = trunk_->siblings;
   }
   for (const client::Item& item : journal_) {

@@ -45,7 +45,7 @@ std::string DescribeFileLag(const admin::ExplainResponse& file,
     return Plural(file.dirty_bytes(), "byte is", "bytes are") + " not yet written back";
   }
   for (const auto& replica : record.homes()) {
-    if (!file.holders().empty() && std::ranges::count(file.holders(), replica.node_id()) == 0) {
+    if (!file.holders().empty() && !std::ranges::contains(file.holders(), replica.node_id())) {
       return "node " + std::to_string(replica.node_id()) + " has not received it";
     }
     if (!replica.answers() || replica.behind()) {

@@ -90,7 +90,7 @@ Result<std::optional<Grant>> PlaceOfKey(node::ClusterNode* node, const node::Acc
     return std::optional(*found);
   }
   KVFS_ASSIGN_OR_RETURN(const std::vector<Grant> known, node::LoadGrants(node->store()));
-  if (found != allowed.end() || std::ranges::count(known, key, &Grant::key) > 0) {
+  if (found != allowed.end() || std::ranges::contains(known, key, &Grant::key)) {
     return Status(Code::kConflict, "the new machine's key was removed, or has another use");
   }
   return std::optional<Grant>();
@@ -354,7 +354,7 @@ Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
       listed->set_name(other.name);
     }
   }
-  if (std::ranges::count(response.nodes(), request.public_key(), &admin::Key::public_key) == 0) {
+  if (!std::ranges::contains(response.nodes(), request.public_key(), &admin::Key::public_key)) {
     co_return Status::AlreadyExists("the token was already used by " + issued.name());
   }
   co_return response.SerializeAsString();

@@ -64,7 +64,7 @@ Result<Layout> ForceLayout(const RingView& view, const std::set<NodeId>& lost) {
   spec.absentees.clear();  // they miss this layout, and are then refused like the lost ones
   std::erase_if(spec.members, [&lost](const Member& member) { return lost.contains(member.node); });
   std::erase_if(spec.datacentres, [&spec](const Datacentre& datacentre) {
-    return std::ranges::count(spec.members, datacentre.name, &Member::datacentre) == 0;
+    return !std::ranges::contains(spec.members, datacentre.name, &Member::datacentre);
   });
   if (!Validate(spec).ok()) {
     return Status::InvalidArgument("none of the remaining nodes stores data; restore a backup");

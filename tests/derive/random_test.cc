@@ -42,7 +42,12 @@ class RandomRun {
   explicit RandomRun(uint64_t seed) : random_(seed) {
     machines_.push_back(std::make_unique<Machine>(1));
     equal_percent_ = Pick(std::vector{10, 50});
-    for (int i = Pick(std::vector{0, 0, 1, 2, 3}); const std::string& favourite : kFavourites[i]) {
+    const std::vector<std::vector<std::string>> favourites{
+        {},
+        {"move", "move", "move", "mkdir", "rmdir"},
+        {"write", "unlink", "rename", "link", "save"},
+        {"wal", "wal", "database", "unlink"}};
+    for (int i = Pick(std::vector{0, 0, 1, 2, 3}); const std::string& favourite : favourites[i]) {
       kinds_.insert(kinds_.end(), 3, favourite);
     }
     for (size_t i = Below(15); i > 0; --i) {
@@ -87,12 +92,6 @@ class RandomRun {
       return counts.contains(machine) && counts.at(machine) >= after.at(machine);
     }
   };
-
-  static inline const std::vector<std::vector<std::string>> kFavourites{
-      {},
-      {"move", "move", "move", "mkdir", "rmdir"},
-      {"write", "unlink", "rename", "link", "save"},
-      {"wal", "wal", "database", "unlink"}};
 
   size_t Below(size_t limit) { return random_() % limit; }
   template <typename T>
@@ -172,13 +171,13 @@ class RandomRun {
         continue;
       }
       const auto replaces = [&](const Deed* other) {
-        return deed->HasBegunIn(other->after) && std::ranges::count(other->gone, deed->written) > 0;
+        return deed->HasBegunIn(other->after) && std::ranges::contains(other->gone, deed->written);
       };
       EXPECT_TRUE(deed->written.empty() || contents.contains(deed->written) ||
                   std::ranges::any_of(known, replaces))
           << deed->written.substr(0, 40) << " is lost on machine " << machine.number();
       const auto is_unseen_change = [&](const Deed* other) {
-        return std::ranges::count(other->changed, deed->deleted) > 0 &&
+        return std::ranges::contains(other->changed, deed->deleted) &&
                !other->IsKnownTo(deed->after);
       };
       EXPECT_TRUE(!inodes.contains(deed->deleted) || std::ranges::any_of(known, is_unseen_change))

@@ -8,6 +8,11 @@
 namespace kvfs::sim {
 namespace {
 
+// 0 for an empty ref.
+int CommitOf(const std::string& ref) {
+  return static_cast<int>(std::strtol(ref.c_str(), nullptr, 10));
+}
+
 constexpr int kKeptObjects = 3;
 constexpr int kObjectDirectories = 4;
 
@@ -85,7 +90,7 @@ Task<void> Repositories::Commit(size_t writer) {
   if (!ref.ok()) {
     co_return;
   }
-  const int commit = std::atoi(ref->c_str()) + 1;
+  const int commit = CommitOf(*ref) + 1;
   const std::string repository = RepositoryOf(writer);
   const auto uses_trunk = [&mount] {
     return !mount.is_local_first() || mount.node()->journal()->mode() != journal::Mode::kLocal;
@@ -126,7 +131,7 @@ Task<std::string> Repositories::Inspect(size_t reader, size_t writer, bool may_b
   SimFiles files(mount.vfs.get());
   std::string wrong;
   const auto ref = co_await files.Read(RefOf(writer));
-  const int commit = ref.ok() ? std::atoi(ref->c_str()) : 0;
+  const int commit = ref.ok() ? CommitOf(*ref) : 0;
   if (!ref.ok() || ref->empty()) {
     co_return ref.ok() ? RefOf(writer) + " is empty" : ErrorText(RefOf(writer), ref.error());
   }
@@ -143,7 +148,7 @@ Task<std::string> Repositories::Inspect(size_t reader, size_t writer, bool may_b
   const auto object = co_await files.Read(path);
   if (object.ok() ? *object != ObjectContent(writer, commit) : !is_absent(object)) {
     const auto later = co_await files.Read(RefOf(writer));
-    if (!later.ok() || std::atoi(later->c_str()) < commit + kKeptObjects) {
+    if (!later.ok() || CommitOf(*later) < commit + kKeptObjects) {
       wrong = object.ok() ? path + " is incomplete" : ErrorText(path, object.error());
     }
   }
@@ -210,7 +215,7 @@ Task<std::string> Repositories::Check() {
         const auto names = co_await files.List(directory);
         for (const std::string& name : names.ok() ? *names : std::set<std::string>()) {
           const bool is_its = directory != "refs" || name.starts_with(std::to_string(writer));
-          if (is_its && name.find("conflict") != std::string::npos) {
+          if (is_its && name.contains("conflict")) {
             wrong += "its only writer caused the conflict " + directory + "/" + name;
           }
         }

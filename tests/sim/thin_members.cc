@@ -90,7 +90,7 @@ std::string FindStrayChunk(SimNodes* cluster) {
       }
       for (const client::Item& item : ItemsAt(node, directories[next], fs::keys::DentryPrefix())) {
         if (const fs::Ino home = Must(fs::DecodeDentry(item.value())).home();
-            std::ranges::count(directories, home) == 0) {
+            !std::ranges::contains(directories, home)) {
           directories.push_back(home);
         }
       }

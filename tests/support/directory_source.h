@@ -65,7 +65,7 @@ class DirectorySource final : public tools::Source {
   }
 
   File Describe(const std::string& path, const std::string& name) const {
-    struct stat attr {};
+    struct stat attr{};
     lstat((top_ + path).c_str(), &attr);
     File file{.path = path, .ino = attr.st_ino, .links = attr.st_nlink};
     backup::Entry& entry = file.entry;

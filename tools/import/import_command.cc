@@ -136,7 +136,7 @@ void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTot
 }  // namespace
 
 bool IsMachineLocal(const std::string& path) {
-  struct stat attr {};
+  struct stat attr{};
   return lstat(path.c_str(), &attr) == 0 && fs::IsLocalIno(attr.st_ino);
 }
 

@@ -137,7 +137,7 @@ int CopyBytes(const DirectoryEntry& source, int directory, const std::string& na
     }
     end = offset + static_cast<off_t>(block.size());
   }
-  struct stat now {};
+  struct stat now{};
   if (fstat(out.get(), &now) != 0 || (now.st_size < size && ftruncate(out.get(), size) != 0) ||
       fstat(in.get(), &now) != 0) {
     return errno;

@@ -18,7 +18,7 @@ namespace kvfs::tools {
 struct DirectoryEntry {
   int directory = -1;
   std::string name;
-  struct stat attr {};
+  struct stat attr{};
 };
 
 // Is told the bytes that were processed. Returns false to cancel, which gives EINTR.

@@ -400,7 +400,7 @@ class Importer {
 
   // An earlier run may have made the directory read-only. Fill sets its mode again.
   static void AllowWriting(int directory) {
-    struct stat attr {};
+    struct stat attr{};
     if (geteuid() != 0 && fstat(directory, &attr) == 0 && (attr.st_mode & S_IWUSR) == 0) {
       fchmod(directory, attr.st_mode | S_IWUSR);
     }

@@ -48,7 +48,7 @@ Status CheckOthersAreIntact(const ring::RingView& layouts, env::NodeId self,
   std::set<env::NodeId> others;
   for (uint32_t partition = 0; partition < layouts.current().partition_count(); ++partition) {
     const auto replicas = layouts.PreferenceList(partition);
-    if (std::ranges::count(replicas, self) == 0) {
+    if (!std::ranges::contains(replicas, self)) {
       continue;
     }
     if (replicas.size() == 1) {

@@ -75,7 +75,7 @@ class SshProcess {
 
   // Returns false if the output ends without `mark`.
   bool AwaitMark(std::string_view mark) {
-    while (said_.find(mark) == std::string::npos) {
+    while (!said_.contains(mark)) {
       if (!ReadMore()) {
         return false;
       }

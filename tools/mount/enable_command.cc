@@ -73,7 +73,7 @@ Result<MountRecipe> RecipeOf(const std::string& mountpoint) {
   }
   MountRecipe recipe{.program = OwnProgram(), .mountpoint = mountpoint};
   KVFS_ASSIGN_OR_RETURN(recipe.data_directory, LocateStore(mountpoint));
-  struct stat record {};
+  struct stat record{};
   if (stat(RunRecordPath(recipe.data_directory).c_str(), &record) != 0 ||
       record.st_uid != geteuid()) {
     return Status::InvalidArgument(mountpoint +
@@ -188,7 +188,7 @@ bool SharesNamespacesWithSystemd() {
   const auto identity = [](const std::string& process) {
     std::string first_mount;
     std::ifstream("/proc/" + process + "/mountinfo") >> first_mount;
-    struct stat network {};
+    struct stat network{};
     stat(("/proc/" + process + "/net/dev").c_str(), &network);
     return std::pair(first_mount, network.st_ino);
   };

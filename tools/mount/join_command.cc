@@ -307,8 +307,7 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   if (response.has_replaced()) {
     PrintError("kvfs join",
                "this machine replaces the unreachable " + self.name + ", whose key is revoked");
-  } else if (self.name != name &&
-             std::ranges::count(settings.nodes, name, &node::Grant::name) > 0) {
+  } else if (self.name != name && std::ranges::contains(settings.nodes, name, &node::Grant::name)) {
     PrintError("kvfs join", "the name " + name +
                                 " is taken; if that machine is gone for good, run `kvfs remove " +
                                 name + "`");

@@ -88,7 +88,7 @@ Status HandOver(const std::string& data_directory) {
   const bool has_heir =
       std::ranges::any_of(journal.peers(), [&cache](const admin::JournalPeer& peer) {
         return peer.is_reachable() && peer.behind_changes() == 0 && !peer.lacks_content() &&
-               std::ranges::count(cache.thin_nodes(), peer.node_id()) == 0;
+               !std::ranges::contains(cache.thin_nodes(), peer.node_id());
       });
   return has_heir ? Status::Ok()
                   : Status::Unavailable(

@@ -9,7 +9,7 @@ namespace kvfs::tools {
 
 std::string EncryptionUntilLogin(const std::string& path) {
   std::filesystem::path existing = path;
-  struct statx attr {};
+  struct statx attr{};
   while (statx(AT_FDCWD, existing.c_str(), 0, 0, &attr) != 0 && existing.has_relative_path()) {
     existing = existing.parent_path();
   }

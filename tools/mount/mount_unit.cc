@@ -10,7 +10,7 @@ namespace {
 std::string EscapeForUnit(std::string_view text, std::string_view special) {
   std::string escaped;
   for (const char c : text) {
-    if (special.find(c) != std::string_view::npos) {
+    if (special.contains(c)) {
       escaped += c == '"' ? '\\' : c;
     }
     escaped += c;

@@ -35,7 +35,7 @@ json Preview(const std::string& path) {
   std::string text(2048, '\0');
   const ssize_t size = pread(file.get(), text.data(), text.size(), 0);
   text.resize(std::max<ssize_t>(size, 0));
-  return size >= 0 && text.find('\0') == std::string::npos ? json(text) : json();
+  return size >= 0 && !text.contains('\0') ? json(text) : json();
 }
 
 Result<json> ConflictsWithPreviews(const AskDaemon& ask, const std::string& mountpoint) {

@@ -60,8 +60,7 @@ CallerState ReadCallerState(uint32_t tid) {
   const CallerState state = ParseSignalStatus(status);
   // An exiting thread gives up its memory before it closes its files. Only then is `stat` safe to
   // read: it blocks while the thread is in execve, which closes files too.
-  const bool is_exiting =
-      state != CallerState::kUnknown && status.find("\nVmSize:") == std::string::npos;
+  const bool is_exiting = state != CallerState::kUnknown && !status.contains("\nVmSize:");
   return is_exiting && ParseKilledBySignal(ReadProcFile(tid, "stat")) ? CallerState::kDying : state;
 }
 
@@ -70,7 +69,7 @@ bool IsInReadCall(uint32_t tid) {
                                                   SYS_preadv, SYS_preadv2,        SYS_sendfile,
                                                   SYS_splice, SYS_copy_file_range};
   const auto call = LeadingNumber(ReadProcFile(tid, "syscall"), 10);
-  return call && std::find(kReadCalls.begin(), kReadCalls.end(), *call) != kReadCalls.end();
+  return call && std::ranges::contains(kReadCalls, *call);
 }
 
 }  // namespace kvfs::fs

@@ -104,9 +104,8 @@ Errno EchoCaller::Attempt(const Echo& echo) {
   const auto note = [&outcome](Errno error) { outcome = outcome.ok() ? error : outcome; };
   note(WithOwnFile(mountpoint_, "/", kFlags, [&](int root) {
     note(UseBeneath(root, echo.names.front().directory_path, kFlags, [&](int first) {
-      note(UseBeneath(root, echo.names.back().directory_path, kFlags, [&](int second) {
-        note(CallIn({first, second}, run));
-      }));
+      note(UseBeneath(root, echo.names.back().directory_path, kFlags,
+                      [&](int second) { note(CallIn({first, second}, run)); }));
     }));
   }));
   return outcome;
@@ -122,7 +121,7 @@ Errno EchoCaller::CallIn(std::array<int, 2> directories, const std::shared_ptr<E
   bool is_proven = true;
   for (size_t i = 0; i < run->echo.names.size(); ++i) {
     run->proven_directory = 0;
-    struct statx attr {};
+    struct statx attr{};
     is_proven &= StatAt(directories[i], ProbeName().c_str(), &attr) == Errno(ENOENT) &&
                  run->proven_directory == run->echo.names[i].entry.parent;
   }

@@ -25,7 +25,7 @@ bool SendProbeStores(int device) {
 }
 
 bool IsGrownAndIntact(int fd) {
-  struct statx cached {};
+  struct statx cached{};
   char first = 0;
   return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &cached) == 0 &&
          cached.stx_size == kGrownProbeBytes && syscall(SYS_read, fd, &first, 1) == 1 &&

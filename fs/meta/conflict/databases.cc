@@ -92,7 +92,7 @@ class CompanionPlacer {
     const pb::Family& family = database.record.family();
     const StoredVersion* const none = nullptr;
     if (database.ref.ino == 0 ||
-        std::ranges::count(family.companions(), ref.ino, &pb::Family::Member::ino) == 0) {
+        !std::ranges::contains(family.companions(), ref.ino, &pb::Family::Member::ino)) {
       return none;
     }
     for (const StoredVersion& version : versions) {

@@ -42,7 +42,7 @@ Task<FsResult<bool>> JobRunner::Run(Jobs jobs, bool is_forced) {
         first = outcome;
       }
     }
-    if (std::ranges::count(outcomes, Errno(EINTR)) > 0) {
+    if (std::ranges::contains(outcomes, Errno(EINTR))) {
       break;
     }
   }

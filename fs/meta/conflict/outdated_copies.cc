@@ -14,7 +14,7 @@ bool IsUntouched(const pb::Inode& copy, const Places& names) {
   const pb::Link& link = copy.sole_link();
   return copy.has_sole_link() && IsConflictName(link.name()) && !copy.has_family() &&
          copy.mtime().set_at() <= copy.conflict().time() &&
-         std::ranges::count(names, link.parent(), &Place::parent) != 0;
+         std::ranges::contains(names, link.parent(), &Place::parent);
 }
 
 // Whether the writer of `version` overwrote or deleted the content of `copy`. A writer that has

@@ -29,7 +29,7 @@ Planned<bool> EnsureDirectory(const Snapshot& snapshot, Ino ino,
   }
   // Two sides can leave removed directories that name each other as their parents.
   if ((items.record == nullptr && items.tombstone == nullptr) ||
-      std::ranges::count(restoring, ino) > 0 || restoring.size() > kMaxRestoredParents) {
+      std::ranges::contains(restoring, ino) || restoring.size() > kMaxRestoredParents) {
     return false;
   }
   return After(RestoreDirectory(ino, restoring));

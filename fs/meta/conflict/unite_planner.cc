@@ -170,7 +170,7 @@ Planned<Plan> PlanUnion(const Snapshot& snapshot, DirectoryPair pair) {
   KVFS_ASSIGN_OR_RETURN(const bool can_unite, CanUnite(snapshot, source->record, target->record));
   KVFS_ASSIGN_OR_RETURN(const auto above, AncestorsOf(snapshot, pair.to));
   Plan plan;
-  if (!can_unite || std::ranges::count(above, pair.from, &pb::Inode::ino) > 0) {
+  if (!can_unite || std::ranges::contains(above, pair.from, &pb::Inode::ino)) {
     return plan;
   }
   KVFS_RETURN_IF_ERROR(RestrictTo(snapshot, source->record, *target, &plan.changes));

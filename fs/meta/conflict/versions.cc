@@ -50,9 +50,9 @@ Planned<ItemPointer> FindKept(const Snapshot& snapshot, const std::vector<pb::In
     ByteView rest = ByteView(item.ck).substr(prefix.size());
     Revision revision = 0;
     if (GetBigEndian64(&rest, &revision) && revision < common &&
-        std::ranges::all_of(versions, [revision](const pb::Inode& version) {
-          return DescendsFrom(version, revision);
-        })) {
+        std::ranges::all_of(
+            versions,
+            [revision](const pb::Inode& version) { return DescendsFrom(version, revision); })) {
       nearest = &item;
     }
   }

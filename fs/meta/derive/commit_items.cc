@@ -67,7 +67,7 @@ bool IsDerivedItem(ByteView pk, ByteView ck) {
   constexpr Tag kDerived[] = {Tag::kSelf,  Tag::kAlive,  Tag::kTimes, Tag::kGrave,
                               Tag::kQuota, Tag::kDentry, Tag::kInode, Tag::kInline,
                               Tag::kLink,  Tag::kXattr,  Tag::kHeir,  Tag::kMember};
-  return !ck.empty() && std::ranges::count(kDerived, static_cast<Tag>(ck.front())) > 0;
+  return !ck.empty() && std::ranges::contains(kDerived, static_cast<Tag>(ck.front()));
 }
 
 Result<CommitItems> SortWrites(const std::vector<client::Txn>& txns) {

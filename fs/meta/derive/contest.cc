@@ -332,8 +332,8 @@ class Referee {
   void Hide(size_t i) {
     outcome(i).clear_name();
     std::erase_if(verdict_.conflicts, [&](const pb::ConflictNote& note) {
-      return std::ranges::count(note.versions(), claim(i).ino(), &pb::ConflictNote::Version::ino) >
-             0;
+      return std::ranges::contains(note.versions(), claim(i).ino(),
+                                   &pb::ConflictNote::Version::ino);
     });
   }
 

@@ -214,8 +214,8 @@ void Deriver::PlaceDirectories() {
   }
   std::set<Ino> starts = std::exchange(moved_, {});
   starts.merge(workspace_->Undone());
-  std::map<Ino, uint32_t> choices = BreakCycles(
-      starts, [this](Ino ino) -> const auto& { return ViewOf(Directory(ino)).places; });
+  std::map<Ino, uint32_t> choices =
+      BreakCycles(starts, [this](Ino ino) -> const auto& { return ViewOf(Directory(ino)).places; });
   for (const Ino ino : starts) {
     choices.try_emplace(ino, 0);
   }
@@ -497,7 +497,7 @@ void Deriver::ReplaceNodeItems(Node* node, ItemChanges* changes) {
   for (auto& [name, value] : items) {
     if (name.second.starts_with(link_prefix)) {
       node->link_items.insert(name);
-    } else if (std::ranges::count(usual, name) == 0) {
+    } else if (!std::ranges::contains(usual, name)) {
       AddName(name, node->state.mutable_items());
     }
     (*changes)[name] = std::move(value);

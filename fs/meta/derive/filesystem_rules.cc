@@ -126,7 +126,7 @@ bool FilesystemRules::IsObsoleteJob(const client::WorkKey& job) const {
   using enum keys::WorkKind;
   constexpr keys::WorkKind kOfResolver[] = {kSettle, kUnite, kMoved, kCompare, kRecount};
   return job.kind >= client::kMergedWork ||
-         std::ranges::count(kOfResolver, static_cast<keys::WorkKind>(job.kind)) > 0;
+         std::ranges::contains(kOfResolver, static_cast<keys::WorkKind>(job.kind));
 }
 
 Result<client::TreeEffects> FilesystemRules::Import(const std::vector<client::ItemKey>& changed,

@@ -53,7 +53,7 @@ class FileViewer {
       if (!ranked.empty() && &content == ranked.front()) {
         continue;
       }
-      if (content.pin != nullptr || (view_.is_alive && std::ranges::count(ranked, &content) > 0)) {
+      if (content.pin != nullptr || (view_.is_alive && std::ranges::contains(ranked, &content))) {
         ShowCopy(content);
       } else {
         view_.absorbed.push_back(content.subject.stamp);

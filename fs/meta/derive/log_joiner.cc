@@ -137,7 +137,7 @@ Task<Errno> JoinLogsOf(client::Client* client, ContentKeeper* contents, std::str
     for (const client::Item& item : items) {
       pb::ConflictNote note;
       if (note.ParseFromString(item.value()) &&
-          std::ranges::count(note.versions(), writer, &pb::ConflictNote::Version::writer) > 0) {
+          std::ranges::contains(note.versions(), writer, &pb::ConflictNote::Version::writer)) {
         const Errno joined = co_await JoinLog(client, contents, note.ino());
         failure = failure.ok() ? joined : failure;  // one log must not hold up the others
       }

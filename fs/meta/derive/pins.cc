@@ -259,7 +259,7 @@ void PinSeat(Node* node, pb::Seat seat, RecordDraft* draft) {
   place.set_name(seat.outcome().name());
   *place.mutable_named_by() = seat.claim().place().named_by();
   if (seat.claim().kind() == pb::Claim::COPY) {
-    const bool is_shown = std::ranges::count(view.claims, seat.claim().ino(), &pb::Claim::ino) > 0;
+    const bool is_shown = std::ranges::contains(view.claims, seat.claim().ino(), &pb::Claim::ino);
     const Subject owner =
         is_shown ? view.SubjectOf(seat.claim().ino()) : view.self.value_or(Subject());
     *pin.mutable_record() = AttributesPart(owner.record);

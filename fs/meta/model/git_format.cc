@@ -161,7 +161,7 @@ std::optional<IndexOutline> OutlineWithHashesOf(size_t hash_bytes, ByteView inde
       const bool has_shared = extension.find_first_not_of('\0') < hash_bytes;
       outline.shared_hash = extension.substr(0, has_shared ? hash_bytes : 0);
       outline.bitmaps = extension.substr(hash_bytes);
-    } else if (std::ranges::count(kCaches, name) == 0) {
+    } else if (!std::ranges::contains(kCaches, name)) {
       PutLengthPrefixed(&outline.extensions.append(name), extension);
     }
   }

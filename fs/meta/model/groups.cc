@@ -105,7 +105,7 @@ const std::vector<DirectoryKind>& DirectoryKinds() {
 
 bool MayCompleteDirectory(ByteView name) {
   return std::ranges::any_of(DirectoryKinds(), [name](const DirectoryKind& kind) {
-    return std::ranges::count(kind.markers, name) > 0 || kind.IsProof(name);
+    return std::ranges::contains(kind.markers, name) || kind.IsProof(name);
   });
 }
 

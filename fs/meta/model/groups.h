@@ -3,6 +3,7 @@
 // directory: the entries that its program makes, with everything below them. Pure.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <set>
 #include <vector>

@@ -51,7 +51,7 @@ bool MayOpenUnprivileged(const Attr& file, const PosixAcl& acl, const Credential
     }
     const uint32_t group = entry.tag == Tag::kGroup ? entry.id : file.gid;
     const bool is_member =
-        who.gid == group || (rights.has_value() && std::ranges::count(rights->groups, group) > 0);
+        who.gid == group || (rights.has_value() && std::ranges::contains(rights->groups, group));
     if (!grants(entry.perm & mask)) {
       is_denied |= is_member || !rights.has_value();
     } else if (is_member) {

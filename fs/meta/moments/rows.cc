@@ -113,7 +113,7 @@ std::optional<Subject> SubjectOfItem(ByteView pk, ByteView ck) {
                              Tag::kDentry, Tag::kInode, Tag::kInline, Tag::kXattr, Tag::kBlock};
   const std::optional<Ino> home = keys::HomeOfPk(pk);
   if (home.value_or(0) == 0 || ck.empty() ||
-      std::ranges::count(kOfTree, static_cast<Tag>(ck.front())) == 0) {
+      !std::ranges::contains(kOfTree, static_cast<Tag>(ck.front()))) {
     return std::nullopt;
   }
   Subject subject{.home = *home, .ck = ck};

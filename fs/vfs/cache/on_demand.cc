@@ -55,9 +55,7 @@ OnDemand::OnDemand(Parts parts)
                   },
               .on_commit = std::bind_front(&OnDemand::OnCommit, this),
               .on_lost =
-                  [this](client::ContentCache::File file) {
-                    losses_.Check({file.ino, file.home});
-                  },
+                  [this](client::ContentCache::File file) { losses_.Check({file.ino, file.home}); },
               .is_deleted = std::bind_front(&IsDeleted, cache_)},
       job_(parts_.env.scheduler, parts_.jobs,
            {.kind = kSaveUsesJob,

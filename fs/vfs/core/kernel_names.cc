@@ -8,20 +8,10 @@
 namespace kvfs::fs {
 namespace {
 
-// clang 14 cannot compile the std::ranges::subrange of libstdc++ 12.
-template <typename Iterator>
-struct IteratorRange {
-  Iterator first;
-  Iterator last;
-
-  Iterator begin() const { return first; }
-  Iterator end() const { return last; }
-};
-
 template <typename Table>
 auto RangeOfParent(Table* table, Ino parent) {
-  return IteratorRange<decltype(table->begin())>{table->lower_bound({parent, {}}),
-                                                 table->lower_bound({parent + 1, {}})};
+  return std::ranges::subrange(table->lower_bound({parent, {}}),
+                               table->lower_bound({parent + 1, {}}));
 }
 
 }  // namespace

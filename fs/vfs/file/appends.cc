@@ -47,7 +47,7 @@ void RebaseAppends(FileState* state, const FileState& target, uint32_t chunk_byt
     if ((generation->lost != nullptr ? generation->lost->copy.get() : state) != &target) {
       continue;
     }
-    if (generation->unconfirmed && std::ranges::count(lineage, *generation->unconfirmed)) {
+    if (generation->unconfirmed && std::ranges::contains(lineage, *generation->unconfirmed)) {
       generation->buffer = WriteBuffer(chunk_bytes);
       generation->appended_from.reset();
       generation->unconfirmed.reset();

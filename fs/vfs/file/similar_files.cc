@@ -61,7 +61,7 @@ Task<std::vector<InodeRef>> SimilarFiles::Guess(InodeRef file) {
   std::vector<InodeRef> guesses;
   const auto add = [&](InodeRef ref) {
     if (ref != file && ref.ino != ref.home && guesses.size() < kMaxGuesses &&
-        std::ranges::count(guesses, ref) == 0) {
+        !std::ranges::contains(guesses, ref)) {
       guesses.push_back(ref);
     }
   };

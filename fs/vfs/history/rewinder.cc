@@ -227,7 +227,7 @@ Task<Errno> Rewinder::RewindAttributes(const PastFile* past, const Target* targe
 Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target) {
   const Ino origin = past != nullptr ? past->origin.ino : 0;
   if (ancestors_.size() > kMaxDepth ||
-      (past != nullptr && std::ranges::count(ancestors_, origin) > 0)) {
+      (past != nullptr && std::ranges::contains(ancestors_, origin))) {
     co_return ELOOP;
   }
   const bool only_brings_back = request_.only_brings_back && ancestors_.empty();

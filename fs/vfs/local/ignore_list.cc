@@ -41,7 +41,7 @@ size_t GlobTokenBytes(ByteView glob) {
 
 // Fills in the globs. Returns why the pattern can never match, or null.
 const char* SplitIntoGlobs(ByteView text, std::vector<std::string>* globs) {
-  if (text.find('/') == ByteView::npos) {
+  if (!text.contains('/')) {
     globs->emplace_back(kAnyNames);
   }
   text.remove_prefix(text.starts_with('/') ? 1 : 0);
@@ -91,7 +91,7 @@ void AddIgnoreLine(size_t number, ByteView line, IgnoreList* list) {
   if (const char* const advice = SyncthingAdviceFor(line)) {
     list->errors.push_back(quoted + " has Syncthing's syntax, but is read as git does: " + advice);
   }
-  if (line.find('\r') != ByteView::npos) {
+  if (line.contains('\r')) {
     list->errors.push_back(quoted + " has a carriage return inside; end lines with LF or CRLF");
   }
   if (text.empty()) {
@@ -173,7 +173,7 @@ IgnoreList ParseIgnoreList(ByteView text) {
   if (text.size() > kMaxIgnoreFileBytes) {
     return {.errors = {"it is not used, because it is larger than 64 KiB"}};
   }
-  if (text.find('\0') != ByteView::npos) {
+  if (text.contains('\0')) {
     return {.errors = {"it is not used, because it is UTF-16 or binary; save it as UTF-8"}};
   }
   IgnoreList list;

@@ -2,6 +2,7 @@
 // (doc/design/local-paths.md). Paths begin at the root, with a slash. Pure.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>

@@ -150,10 +150,10 @@ class OwnList::Parser {
     if (line.starts_with("//")) {
       return Status::Ok();
     }
-    if (line.find('\0') != ByteView::npos || !unicode::IsUtf8(line)) {
+    if (line.contains('\0') || !unicode::IsUtf8(line)) {
       return Status::InvalidArgument("it is not UTF-8; save the file in that encoding");
     }
-    if (line.find('\r') != ByteView::npos) {
+    if (line.contains('\r')) {
       return Status::InvalidArgument("it has a carriage return inside; end lines with LF or CRLF");
     }
     if (line.starts_with("#escape")) {

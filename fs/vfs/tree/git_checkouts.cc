@@ -76,7 +76,7 @@ Task<FsResult<bool>> GitCheckouts::IsPruning(InodeRef directory, Bytes name) con
   KVFS_CO_ASSIGN_OR_RETURN(const Bytes packed,
                            co_await git_->Read(ref->repository, Bytes(git::kPackedRefsName)));
   const Bytes line = "\n" + loose.substr(0, loose.find('\n')) + " " + ref->name + "\n";
-  co_return packed.find(line) != Bytes::npos;
+  co_return packed.contains(line);
 }
 
 Task<Errno> GitCheckouts::BeforeUpdate(InodeRef directory, Bytes lock, Bytes name) const {

@@ -230,7 +230,7 @@ Task<Errno> PushKeeper::SettleRef(const GitRef* ref, const client::Item* item,
   Bytes path = ref->name;
   std::optional<NodeInfo> directory;
   while (!directory.has_value() || !S_ISDIR(directory->attr.mode)) {
-    if (path.find('/') == Bytes::npos) {
+    if (!path.contains('/')) {
       co_return Errno(ENOTDIR);
     }
     path.resize(path.rfind('/'));

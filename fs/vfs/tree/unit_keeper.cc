@@ -109,7 +109,7 @@ Task<FsResult<uint64_t>> UnitKeeper::DigestOf(InodeRef top) {
       KVFS_CO_ASSIGN_OR_RETURN(page, co_await parts_.names->ReadDirectory(
                                          directory, page.next_cookie, kPageItems, false));
       for (const DirEntry& entry : page.entries) {
-        if (std::ranges::count(inner, entry.ref, &DirEntry::ref) > 0) {
+        if (std::ranges::contains(inner, entry.ref, &DirEntry::ref)) {
           continue;
         }
         Bytes facts = entry.name;

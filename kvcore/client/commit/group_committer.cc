@@ -27,7 +27,7 @@ size_t EstimateBytes(const Txn& txn) {
 
 bool ConcernsOnlySingleItems(const Txn& txn) {
   return !txn.set_strong.has_value() && !txn.is_new_pk &&
-         std::ranges::count(txn.asserts, Assert::Kind::kPrefixEmpty, &Assert::kind) == 0;
+         !std::ranges::contains(txn.asserts, Assert::Kind::kPrefixEmpty, &Assert::kind);
 }
 
 // Whether nothing has happened, for a reason that may concern only some members.
@@ -57,7 +57,7 @@ struct GroupCommitter::Group {
   bool Accepts(const Txn& txn) const {
     const auto is_written = [this](const auto& part) { return written.contains(part.ck); };
     const auto is_put = [this](const WorkKey& job) {
-      return std::ranges::count(joined.work_puts, job, &std::pair<WorkKey, Bytes>::first) > 0;
+      return std::ranges::contains(joined.work_puts, job, &std::pair<WorkKey, Bytes>::first);
     };
     return txn.may_use_reserve == joined.may_use_reserve &&
            txn.needs_majority == joined.needs_majority &&

@@ -22,7 +22,7 @@ class GroupCommitterTest : public ::testing::Test {
     sent_.push_back(keys + (sync ? "*" : ""));
     co_await env::SleepFor(&scheduler_, latency_micros_);
     CommitResult result;
-    result.status = keys.find('x') != Bytes::npos ? Status::Conflict("x") : status_;
+    result.status = keys.contains('x') ? Status::Conflict("x") : status_;
     co_return result;
   }
   void Start(const Bytes& ck, bool sync = false, const Bytes& required = "other") {

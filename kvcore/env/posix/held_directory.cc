@@ -34,8 +34,8 @@ HeldDirectory::~HeldDirectory() {
 
 // One that was deleted has not moved, and its path may serve a new store.
 bool HeldDirectory::HasMoved() const {
-  struct stat held {};
-  struct stat named {};
+  struct stat held{};
+  struct stat named{};
   return fstat(fd_.get(), &held) == 0 && held.st_nlink > 0 &&
          (stat(path_.c_str(), &named) != 0 || named.st_ino != held.st_ino ||
           named.st_dev != held.st_dev);

@@ -41,7 +41,7 @@ std::vector<env::NodeId> FullMembers::Reachable() const {
   const auto members = shared_.members->Get();
   std::multimap<int64_t, env::NodeId> by_distance;
   for (const env::NodeId node : members->content.sets.front()) {
-    if (node != shared_.self() && std::ranges::count(members->content.sets.back(), node) > 0 &&
+    if (node != shared_.self() && std::ranges::contains(members->content.sets.back(), node) &&
         shared_.progress->IsReachable(node)) {
       by_distance.emplace(shared_.unwatched_peers->RoundTripTo(node), node);
     }
@@ -112,7 +112,7 @@ Task<Result<Bytes>> FullMembers::ReadAny(replication::ChunkId id, uint32_t size)
   const auto members = shared_.members->Get();
   std::vector<env::NodeId> nodes = Reachable();
   for (const env::NodeId node : shared_.progress->ReachableMembers()) {
-    if (std::ranges::count(nodes, node) == 0) {
+    if (!std::ranges::contains(nodes, node)) {
       nodes.push_back(node);
     }
   }

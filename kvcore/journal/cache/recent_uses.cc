@@ -129,7 +129,7 @@ void RecentUses::Hold(const replication::ChunkId& id) {
 
 bool RecentUses::IsHeld(const replication::ChunkId& id) const {
   const std::lock_guard lock(mutex_);
-  return std::ranges::count(held_, id) > 0;
+  return std::ranges::contains(held_, id);
 }
 
 }  // namespace kvfs::journal

@@ -31,7 +31,7 @@ Result<PendingItem> PendingOf(const pb::BaseItem& item) {
 }
 
 bool Holds(const VersionedValue& value, const Dot& dot) {
-  return std::ranges::count(value.siblings, dot, &Sibling::dot) > 0;
+  return std::ranges::contains(value.siblings, dot, &Sibling::dot);
 }
 
 }  // namespace

@@ -40,7 +40,7 @@ std::vector<Sibling> VisibleSiblings(versioning::VersionedValue trunk,
     if (one.tombstone || own.empty()) {
       return one.tombstone;
     }
-    if (std::ranges::find(own, one.dot, &Sibling::dot) != own.end()) {
+    if (std::ranges::contains(own, one.dot, &Sibling::dot)) {
       return !Has(merged, one.dot);  // it is added below
     }
     return state <= pending.seen || Covers(pending.value.context, one.dot);

@@ -380,7 +380,7 @@ Status TreeStore::ImportPlain(client::ItemKey key, const std::vector<Sibling>& b
     key.ck.append(2 * sizeof(uint64_t), '\0');
   }
   const auto lacks = [](const std::vector<Sibling>& values, const Sibling& one) {
-    return std::ranges::count(values, one.dot, &Sibling::dot) == 0;
+    return !std::ranges::contains(values, one.dot, &Sibling::dot);
   };
   KVFS_ASSIGN_OR_RETURN(VersionedValue value, Read(key.pk, key.ck));
   std::erase_if(value.siblings,

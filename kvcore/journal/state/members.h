@@ -28,9 +28,7 @@ struct MemberSet {
   bool Includes(env::NodeId node) const { return std::ranges::binary_search(nodes, node); }
   bool IsListed(env::NodeId node) const { return roster.listed.contains(node); }
   // Whether the node has voted before the present layout change, and so has a replica of the trunk.
-  bool HasTrunk(env::NodeId node) const {
-    return std::ranges::count(voters.sets.front(), node) > 0;
-  }
+  bool HasTrunk(env::NodeId node) const { return std::ranges::contains(voters.sets.front(), node); }
   // Whether the node is thin in all layouts in force.
   bool Caches(env::NodeId node) const { return thin.contains(node) && !content.Includes(node); }
   bool HoldsAllContent(env::NodeId node) const {

@@ -107,7 +107,7 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
     row->set_floor(CountOf(own_[kFloorStage], actor));
   }
   for (const auto& [node, records] : acknowledged_) {
-    if (acknowledged_in_ > report.base() && std::ranges::count(links->unreachable(), node) > 0) {
+    if (acknowledged_in_ > report.base() && std::ranges::contains(links->unreachable(), node)) {
       if (const Counts above = Ahead(records, own_[kFloorStage]); !above.empty()) {
         pb::ProgressReport::Acknowledgement* const passed = report.add_acknowledgements();
         passed->set_node(node);

@@ -73,7 +73,7 @@ Task<Status> Trunk::AwaitState(Bytes pk, replication::PkState state, int64_t dea
   constexpr int64_t kRepairAfterMicros = 32'000;
   constexpr int64_t kMaxPauseMicros = 500'000;
   const std::vector<env::NodeId> replicas = shared_.members->ReplicasOf(pk);
-  if (std::ranges::count(replicas, shared_.self()) == 0) {
+  if (!std::ranges::contains(replicas, shared_.self())) {
     co_return Status::Ok();
   }
   bool may_repair = false;

@@ -47,7 +47,7 @@ std::vector<Change> ChangesTo(const ring::Layout& layout, const journal::MemberS
 // A majority of two is both, so then the survivor holds every decision.
 bool HoldsAllDecisions(const replication::Electorate& voters, env::NodeId node) {
   return std::ranges::all_of(voters.sets, [node](const std::vector<env::NodeId>& set) {
-    return set.size() <= 2 && std::ranges::count(set, node) > 0;
+    return set.size() <= 2 && std::ranges::contains(set, node);
   });
 }
 

@@ -73,7 +73,7 @@ Result<bool> RequiresReplacedVersion(LocalStore* store, const pb::SubmitRequest&
     }
     KVFS_ASSIGN_OR_RETURN(const VersionedValue value, versioning::Decode(*stored));
     const Dot dot{one.version.high, one.version.low};
-    if (Covers(value.context, dot) && std::ranges::count(value.siblings, dot, &Sibling::dot) == 0) {
+    if (Covers(value.context, dot) && !std::ranges::contains(value.siblings, dot, &Sibling::dot)) {
       return true;
     }
   }

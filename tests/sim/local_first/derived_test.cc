@@ -30,9 +30,8 @@ class Derived : public Household {
   }
   std::string CopyIn(size_t machine) {
     const std::set<std::string> names = Names(machine);
-    const auto copy = std::ranges::find_if(names, [](const std::string& name) {
-      return name.find(".conflict-") != std::string::npos;
-    });
+    const auto copy = std::ranges::find_if(
+        names, [](const std::string& name) { return name.contains(".conflict-"); });
     return copy != names.end() ? *copy : "no copy";
   }
   // Waits until history lets go of what was deleted, and the space is freed.

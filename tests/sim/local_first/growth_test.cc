@@ -18,8 +18,7 @@ class NeverTogether : public Household {
     SwitchOff(kC);
   }
 
-  void Visit(
-      size_t machine, const std::function<void()>& work = [] {}) {
+  void Visit(size_t machine, const std::function<void()>& work = [] {}) {
     SwitchOff(kA);
     Boot(kA);
     Boot(machine);

@@ -13,7 +13,7 @@
 namespace kvfs::tools {
 
 Result<StampedFile> StampFile(const std::string& path) {
-  struct statx attr {};
+  struct statx attr{};
   if (statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS,
             &attr) != 0) {
     return ErrnoStatus("cannot access " + path, errno);

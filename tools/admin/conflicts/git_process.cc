@@ -49,7 +49,7 @@ bool BecomeUser(uid_t uid, gid_t gid) {
 }  // namespace
 
 Result<GitProcess> GitProcess::For(const std::string& git_directory) {
-  struct stat attr {};
+  struct stat attr{};
   if (stat(git_directory.c_str(), &attr) != 0) {
     return ErrnoStatus("cannot access " + git_directory, errno);
   }

@@ -104,7 +104,7 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
     overview->used_bytes = node.used_bytes();
     overview->available_bytes = node.available_bytes();
   }
-  if (std::ranges::count(status.filesystem().cache().thin_nodes(), node.node_id()) > 0) {
+  if (std::ranges::contains(status.filesystem().cache().thin_nodes(), node.node_id())) {
     machine.state += " (thin)";
   }
   // Not by its last contact, since it may sync through another machine.

@@ -11,7 +11,7 @@ namespace kvfs::tools {
 // `conflicts`, `join`, `leave`, `remove` and `status`, so neither asks about those.
 inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
-    return std::ranges::find(commands, word) != commands.end();
+    return std::ranges::contains(commands, word);
   };
   if (is_one_of({"adopt",   "cache",  "clone",   "disable", "enable",   "events",   "evict",
                  "history", "import", "invite",  "local",   "machines", "missing",  "mount",

@@ -87,7 +87,7 @@ class UseList {
 
  private:
   void AddLink(pid_t pid, std::string_view kind, const stdfs::path& link) {
-    struct statx attr {};
+    struct statx attr{};
     if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_INO, &attr) ==
             0 &&
         devices_.contains(makedev(attr.stx_dev_major, attr.stx_dev_minor))) {
@@ -141,7 +141,7 @@ std::vector<Holder> HoldersOf(const std::vector<Use>& uses, const std::string& t
 }  // namespace
 
 std::vector<Holder> FindHolders(const std::string& path) {
-  struct stat attr {};
+  struct stat attr{};
   const auto mount = MountOf(ReadMounts(), path);
   if (lstat(path.c_str(), &attr) != 0) {
     return {};
@@ -187,8 +187,7 @@ std::vector<Holder> FindHolders(const MountEntry& mount, Namespaces searched) {
   for (const pid_t pid : ListProcesses()) {
     const auto [known, is_new] = is_searched.try_emplace(TargetOf(DirectoryOf(pid) / "ns/mnt"));
     if (is_new) {
-      known->second =
-          std::ranges::count(ReadMountsOf(pid), mount.device(), &MountEntry::device) > 0;
+      known->second = std::ranges::contains(ReadMountsOf(pid), mount.device(), &MountEntry::device);
     }
     if (searched == Namespaces::kAll || known->second) {
       list.AddFilesOf(pid);

@@ -39,7 +39,7 @@ std::vector<std::string_view> SplitWords(std::string_view line) {
 }
 
 Result<std::vector<TextLine>> SplitLines(std::string_view text) {
-  if (text.find('\0') != std::string_view::npos) {
+  if (text.contains('\0')) {
     return Status::InvalidArgument("is binary or UTF-16; save it as UTF-8 text");
   }
   std::vector<TextLine> lines;

@@ -234,7 +234,7 @@ void CacheAdmin::Describe(admin::CacheStatus* status) const {
   const auto members = parts_.node->journal()->shared().members->Get();
   const env::NodeId self = parts_.node->self();
   const std::vector<env::NodeId>& full = members->content.sets.back();
-  const bool will_be_full = std::ranges::count(full, self) > 0;
+  const bool will_be_full = std::ranges::contains(full, self);
   status->set_is_thin(members->thin.contains(self) && !will_be_full);
   status->set_is_filling(will_be_full && !members->HoldsAllContent(self));
   const auto whole = [&](const std::vector<env::NodeId>& nodes) {

@@ -20,7 +20,7 @@ Result<size_t> MergeSharedList(const std::string& list, const std::string& mount
   std::string merged;
   size_t added = 0;
   for (const ByteView line : fs::LinesOfList(list)) {
-    if (!line.empty() && std::ranges::count(present, line) == 0) {
+    if (!line.empty() && !std::ranges::contains(present, line)) {
       merged.append(line).append("\n");
       ++added;
     }

@@ -156,7 +156,7 @@ class FolderWalk {
   }
 
   Status Visit(const std::string& path) {
-    struct stat attr {};
+    struct stat attr{};
     if (lstat((folder_ + path).c_str(), &attr) != 0) {
       return ErrnoStatus("cannot read " + folder_ + path, errno);
     }
@@ -185,7 +185,7 @@ class FolderWalk {
       return std::nullopt;
     }
     const std::string database = path.substr(0, name) + *main;
-    struct stat attr {};
+    struct stat attr{};
     const bool is_common = lstat((folder_ + database).c_str(), &attr) == 0 &&
                            fs::groups::MayBeDatabase(attr.st_mode, attr.st_size) &&
                            MarkAt(database).value_or(kWasDeleted) != kWasDeleted;

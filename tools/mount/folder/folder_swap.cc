@@ -34,7 +34,7 @@ std::string StampOf(const struct stat& attr) {
 }
 
 std::string StampAt(const std::string& path) {
-  struct stat attr {};
+  struct stat attr{};
   return lstat(path.c_str(), &attr) == 0 ? StampOf(attr) : "";
 }
 
@@ -59,7 +59,7 @@ void TakeBackOutdated(const ImportJob& job, const std::string& log) {
 }  // namespace
 
 bool PathExists(const std::string& path) {
-  struct stat attr {};
+  struct stat attr{};
   return lstat(path.c_str(), &attr) == 0 || errno == ENOTCONN;
 }
 
@@ -227,7 +227,7 @@ Result<bool> ReachesFullMachine(const std::string& data_directory) {
   }
   return std::ranges::any_of(peers.journal().peers(), [&roles](const admin::JournalPeer& peer) {
     return peer.is_reachable() &&
-           std::ranges::count(roles.cache().thin_nodes(), peer.node_id()) == 0;
+           !std::ranges::contains(roles.cache().thin_nodes(), peer.node_id());
   });
 }
 

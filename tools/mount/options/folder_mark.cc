@@ -42,7 +42,7 @@ Status WriteTie(const std::string& file, const Tie& tie) {
 }
 
 BareFolder::Entry::Entry(const BareFolder& folder) : folder_(folder) {
-  struct stat attr {};
+  struct stat attr{};
   has_opened_ = fstat(folder_.directory_.get(), &attr) == 0 &&
                 (attr.st_mode & ACCESSPERMS) == kClosedMode &&
                 chmod(folder_.Handle().c_str(), S_IRWXU) == 0;
@@ -74,7 +74,7 @@ std::string BareFolder::Handle() const {
 
 Result<std::optional<Tie>> BareFolder::ReadMark() const {
   const Entry entry(*this);
-  struct stat attr {};
+  struct stat attr{};
   if (!is_there() || lstat(MarkFile().c_str(), &attr) != 0) {
     return std::optional<Tie>();
   }

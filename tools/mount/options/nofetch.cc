@@ -45,7 +45,7 @@ Result<std::vector<std::string>> ParseNofetch(std::string_view list) {
   while (!list.empty()) {
     const std::string_view name = list.substr(0, list.find_first_of(":,"));
     list.remove_prefix(std::min(name.size() + 1, list.size()));
-    if (name.find('/') != std::string_view::npos) {
+    if (name.contains('/')) {
       return Status::InvalidArgument("nofetch= takes names of programs, not the path '" +
                                      std::string(name) + "'; leave out the directory");
     }

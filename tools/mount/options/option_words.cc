@@ -76,11 +76,11 @@ Result<std::string> ParseOptionLine(std::string_view line) {
     return before + quoted->value;
   }
   const std::string word = WithoutBlanks(line);
-  if (word.find(',') != std::string::npos) {
+  if (word.contains(',')) {
     return Status::InvalidArgument(
         "write one option per line, and put a value that contains a comma in quotes");
   }
-  if (word.find("=\u201c") != std::string::npos || word.find("=\u2018") != std::string::npos) {
+  if (word.contains("=\u201c") || word.contains("=\u2018")) {
     return Status::InvalidArgument("the value is in typographic quotes; use \" instead");
   }
   return word;

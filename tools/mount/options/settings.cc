@@ -91,7 +91,7 @@ Result<std::string> ChooseListenAddress(const std::string& wanted,
   Status status = Status::Busy("the usual ports belong to other folders");
   for (int port = kFirstPort; port < kFirstPort + kPortsToTry; ++port) {
     const std::string address = "[::]:" + std::to_string(port);
-    if (others.find("listen=" + address) != std::string::npos) {
+    if (others.contains("listen=" + address)) {
       continue;
     }
     status = TryListening(address);
@@ -176,7 +176,7 @@ Status AddSeeds(const std::string& data_directory, const std::vector<NodeAddress
   text += text.ends_with('\n') ? "" : "\n";
   for (const NodeAddress& seed : seeds) {
     const std::string line = WordOfSeed(seed) + "\n";
-    text += text.find("\n" + line) == std::string::npos ? line : "";
+    text += !text.contains("\n" + line) ? line : "";
   }
   return ReplaceFile(path, text, 0600);
 }

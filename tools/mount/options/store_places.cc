@@ -185,7 +185,7 @@ Result<std::string> NewOwnStore(const std::string& folder) {
 
 // Returns the device of `path`, or of the nearest directory above it that exists.
 dev_t DeviceAt(stdfs::path path) {
-  struct stat attr {};
+  struct stat attr{};
   while (stat(path.c_str(), &attr) != 0 && path.has_relative_path()) {
     path = path.parent_path();
   }
@@ -241,7 +241,7 @@ std::vector<std::string> PlacedStores() {
   }
   std::ranges::copy(EntriesBesideDefault(kOwnStoresSuffix), std::back_inserter(stores));
   for (const auto& [link, store] : ReadLinks()) {
-    if (IsPlaced(store) && std::ranges::count(stores, store) == 0) {
+    if (IsPlaced(store) && !std::ranges::contains(stores, store)) {
       stores.push_back(store);
     }
   }

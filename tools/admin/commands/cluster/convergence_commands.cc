@@ -218,7 +218,7 @@ Result<int> VerifyCommand(const AdminFlags& flags, bool strict) {
 Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& path,
                                  double timeout_seconds) {
   KVFS_ASSIGN_OR_RETURN(const auto deadline, DeadlineIn(timeout_seconds));
-  struct stat attr {};
+  struct stat attr{};
   if (!path.empty() && (stat(path.c_str(), &attr) != 0 || !S_ISDIR(attr.st_mode))) {
     return WaitForFile(flags, path, deadline);
   }

@@ -23,7 +23,7 @@ using nlohmann::json;
 Result<admin::ExplainResponse> ExplainFile(const AdminFlags& flags, const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
   KVFS_ASSIGN_OR_RETURN(const std::string data, StoreOfFile(canonical));
-  struct stat attr {};
+  struct stat attr{};
   if (lstat(canonical.c_str(), &attr) != 0) {
     return ErrnoStatus("cannot access " + path, errno);
   }
@@ -39,7 +39,7 @@ Result<admin::ExplainResponse> ExplainFile(const AdminFlags& flags, const std::s
 }
 
 Result<int> ExplainCommand(const AdminFlags& flags, const std::string& path) {
-  struct stat named {};
+  struct stat named{};
   const bool may_be_key = !flags.peer.empty() || path.starts_with("dir:") || path.starts_with("0x");
   if (may_be_key && lstat(path.c_str(), &named) != 0) {
     KVFS_ASSIGN_OR_RETURN(const Bytes pk, ParseKey(path));

@@ -38,7 +38,7 @@ struct ClusterState {
     size_t survivors = 0;
     for (const ring::Member& member : layout.members()) {
       if (member.node != node &&
-          std::ranges::count(keys.removed(), member.node, &admin::Key::node_id) == 0) {
+          !std::ranges::contains(keys.removed(), member.node, &admin::Key::node_id)) {
         ++survivors;
         votes += Answers(member.node) ? 1 : 0;
       }
@@ -200,7 +200,7 @@ Result<int> Undo(Asker* asker, const ClusterState& cluster, const Removal& machi
   KVFS_ASSIGN_OR_RETURN(const ClusterState now, AskForCluster(asker));
   for (const admin::Key& key : cluster.keys.removed()) {
     if (key.node_id() != machine.node &&
-        std::ranges::count(now.keys.keys(), key.node_id(), &admin::Key::node_id) > 0) {
+        std::ranges::contains(now.keys.keys(), key.node_id(), &admin::Key::node_id)) {
       PrintLine("So is " + now.LabelOf(key.node_id()) + ", which it has invited.");
     }
   }

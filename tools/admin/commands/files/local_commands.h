@@ -1,6 +1,7 @@
 // `kvfs local` and its subcommands.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "kvcore/base/status.h"

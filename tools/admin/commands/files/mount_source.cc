@@ -46,7 +46,7 @@ struct SharedAncestor {
 // Returns `path` itself unless that is machine-local.
 Result<SharedAncestor> FindSharedAncestor(std::string path) {
   while (true) {
-    struct stat attr {};
+    struct stat attr{};
     if (stat(path.c_str(), &attr) != 0) {
       return ErrnoStatus("cannot read " + path, errno);
     }

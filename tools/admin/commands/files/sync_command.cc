@@ -169,7 +169,7 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     });
     PrintLine(is_everywhere                 ? "All machines have the changes of this one."
               : outcome.journal.is_paused() ? "Sync is paused; run `kvfs resume`."
-              : is_stuck                    ? "Some machines lack changes, and cannot store them."
+              : is_stuck ? "Some machines lack changes, and cannot store them."
                          : "Some machines lack changes; they get them when they reach a machine "
                            "that has them.");
     if (outcome.LacksNews()) {
