@@ -3,6 +3,7 @@
 #include "fs/chunk/content.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
+#include "kvcore/journal/log/keys.h"
 #include "kvcore/ring/plan.h"
 
 namespace kvfs::sim {
@@ -32,6 +33,13 @@ bool IsKept(SimNodes* cluster, const client::ChunkId& id, const client::ChunkRef
     }
   }
   return false;
+}
+
+// Until the last stashed record is applied, the tree names chunks that are gone, and readers wait.
+bool MayBeUnstashing(node::ClusterNode* node) {
+  const Result<bool> is_noted =
+      node->store()->Contains(journal::TablePrefix(journal::Table::kUnstashing));
+  return !is_noted.ok() || *is_noted;
 }
 
 std::vector<client::Item> ItemsAt(node::ClusterNode* node, fs::Ino directory, const Bytes& prefix) {
@@ -86,7 +94,10 @@ std::string FindStrayChunk(SimNodes* cluster) {
     std::vector<fs::Ino> directories{fs::kRootIno};
     for (size_t next = 0; next < directories.size(); ++next) {
       for (const client::Item& item : ItemsAt(node, directories[next], fs::keys::InodePrefix())) {
-        wrong += FindStrayChunkOf(cluster, item);
+        const std::string stray = FindStrayChunkOf(cluster, item);
+        if (!stray.empty() && !MayBeUnstashing(node)) {
+          wrong += stray;
+        }
       }
       for (const client::Item& item : ItemsAt(node, directories[next], fs::keys::DentryPrefix())) {
         if (const fs::Ino home = Must(fs::DecodeDentry(item.value())).home();

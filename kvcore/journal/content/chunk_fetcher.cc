@@ -62,7 +62,13 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received,
       const bool is_wanted = co_await is_wanted_(ref);
       wanted[ref.ino] = is_wanted;
     }
-    if (ref.level == 0 ? is_thin && !wanted[ref.ino] : only_data) {
+    const auto found = received->chunks.find(put.id());
+    const bool is_sent = found != received->chunks.end();
+    const bool is_superseded = received->superseded.contains({index, i});
+    const bool is_gone = is_sent && found->second.is_gone();
+    const bool is_needed = ref.level == 0 ? !is_thin || wanted[ref.ino] : !only_data;
+    // A thin member fetches later, so it must not show a version whose content is gone either.
+    if (!is_needed && !is_superseded && !is_gone) {
       continue;
     }
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_here, shared_.journal->store()->Contains(
@@ -70,11 +76,9 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received,
     if (is_here) {
       continue;
     }
-    const auto found = received->chunks.find(put.id());
-    const bool is_sent = found != received->chunks.end();
-    if (received->superseded.contains({index, i})) {
+    if (is_superseded) {
       outcome = std::max(outcome, Outcome::kSkipped);
-    } else if (is_sent && found->second.is_gone()) {
+    } else if (is_gone) {
       outcome = Outcome::kGone;
     } else if (checked.insert(put.id()).second) {
       lacked->push_back(

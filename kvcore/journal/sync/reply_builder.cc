@@ -54,7 +54,8 @@ Task<bool> ReplyBuilder::Add(pb::Record record) {
   for (int i = 0; i < record.puts_size(); ++i) {
     if (TrySupersede(record, record.puts(i))) {
       superseded.add_puts(i);
-    } else if (request_->is_thin() && record.puts(i).ref().level() == 0) {
+    } else if (request_->is_thin() && record.puts(i).ref().level() == 0 &&
+               HasChunk(record.puts(i))) {
       bytes_ += kDeltaBytes;
     } else {
       co_await AddChunk(&record.puts(i));
@@ -102,6 +103,11 @@ bool ReplyBuilder::TrySupersede(const pb::Record& record, const pb::Reference& p
     Remember(IdOf(put), &memory_->left_out);
   }
   return true;
+}
+
+bool ReplyBuilder::HasChunk(const pb::Reference& put) const {
+  const Result<bool> is_here = store_->Contains(replication::ChunkDataKey(IdOf(put)));
+  return is_here.ok() && *is_here;
 }
 
 Task<void> ReplyBuilder::AddChunk(const pb::Reference* put) {

@@ -32,6 +32,7 @@ class ReplyBuilder {
   pb::FetchReply Finish();
 
  private:
+  bool HasChunk(const pb::Reference& put) const;
   // Whether a later record drops the reference, and the peer should wait for that. Notes it.
   bool TrySupersede(const pb::Record& record, const pb::Reference& put);
   Task<bool> TryDelta(replication::ChunkRef ref, pb::ChunkData* chunk);
