@@ -1,0 +1,59 @@
+"""What a rename, an unlink and a small overwrite cost a cluster of three nodes and its mount.
+
+The bounds are counts. They apply to the cheapest batch, because background work adds to the others."""
+
+import collections
+import os
+from pathlib import Path
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from operated_cluster import OperatedCluster
+
+COUNT = 400
+BATCH = 20
+
+
+class Costs(OperatedCluster):
+    def count(self):
+        total = collections.Counter()
+        for pid in (self.mount.pid(), *(child.pid for child in self.cluster.children.values())):
+            for line in Path(f"/proc/{pid}/io").read_text().splitlines():
+                name, number = line.split(": ")
+                total[name] += int(number)
+        return total
+
+    def assert_costs(self, operation, calls, written):
+        """`calls` are reads and writes, by which threads also wake each other. `written` is in bytes."""
+        batches = []
+        for first in range(0, COUNT, BATCH):
+            before = self.count()
+            for number in range(first, first + BATCH):
+                operation(number)
+            batches.append(self.count() - before)
+        self.assertLessEqual(min(used["syscr"] + used["syscw"] for used in batches) / BATCH, calls)
+        self.assertLessEqual(min(used["wchar"] for used in batches) / BATCH, written)
+
+    def test_rename_and_unlink(self):
+        self.start()
+        top = Path(self.mount.path)
+        for number in range(COUNT):
+            (top / str(number)).write_bytes(os.urandom(4096))
+        self.assert_costs(lambda number: (top / str(number)).rename(top / f"{number}.r"), 48, 3000)
+        self.assert_costs(lambda number: (top / f"{number}.r").unlink(), 48, 3000)
+
+    def test_overwrite_and_fsync(self):
+        self.start()
+        with open(Path(self.mount.path, "file"), "wb", buffering=0) as file:
+            file.write(os.urandom(4 << 20))
+            os.fsync(file.fileno())
+
+            def overwrite(number):
+                os.pwrite(file.fileno(), os.urandom(4096), number * 37 % 1024 * 4096)
+                os.fsync(file.fileno())
+
+            self.assert_costs(overwrite, 90, 500_000)  # each replica stores a new chunk of 128 KiB
+
+
+if __name__ == "__main__":
+    harness.main()
