@@ -30,6 +30,8 @@ class RefillMeter {
   uint64_t expected_ = 0;  // in the partitions that were not compared yet
   uint64_t fetched_ = 0;   // since began_micros_
   int64_t began_micros_ = 0;
+  uint64_t fetched_before_round_ = 0;
+  bool is_stuck_ = false;  // a whole round has fetched nothing
 };
 
 }  // namespace kvfs::antientropy

@@ -22,6 +22,17 @@ TEST(RefillMeter, TakesTheUnseenPartitionsForAsLarge) {
   EXPECT_EQ(meter.Get(13 * kSecond).seconds_left, std::nullopt);
 }
 
+TEST(RefillMeter, GivesNoTimeAfterARoundWithoutProgress) {
+  RefillMeter meter;
+  meter.BeginRound(1);
+  meter.NoteMissing(5, {0}, 0);
+  meter.NoteFetched(4);
+  meter.BeginRound(1);
+  EXPECT_EQ(meter.Get(4 * kSecond).seconds_left, 1U);
+  meter.BeginRound(1);
+  EXPECT_EQ(meter.Get(4 * kSecond).seconds_left, std::nullopt);
+}
+
 TEST(RefillMeter, ChunksThatWereDroppedMeanwhileGoWithTheNextRound) {
   RefillMeter meter;
   meter.BeginRound(1);

@@ -43,7 +43,7 @@ Task<CommitResult> ClusterClient::Submit(Commit commit) {
     for (const Txn& txn : commit.txns) {
       pks.push_back(IsInTree(txn.pk) ? Bytes(replication::kClusterPk) : txn.pk);  // it has the same majority
     }
-    refusals_.Note(std::move(pks));
+    refusals_.Note(std::move(pks), result.status);
   }
   co_return result;
 }

@@ -11,11 +11,12 @@ bool NeedsPerson(const Status& error) {
          error.code() == Code::kCorruption || error.code() == Code::kReadOnly;
 }
 
-JobHealth HealthAfter(const Status& error, int64_t failing_micros) {
+JobHealth HealthAfter(const JobKind& kind, const Status& error, int64_t failing_micros) {
   if (NeedsPerson(error)) {
     return JobHealth::kFailing;
   }
-  return failing_micros >= JobBoard::kBlockedAfterMicros ? JobHealth::kBlocked : JobHealth::kOk;
+  const bool is_blocked = kind.is_urgent || failing_micros >= JobBoard::kBlockedAfterMicros;
+  return is_blocked ? JobHealth::kBlocked : JobHealth::kOk;
 }
 
 }  // namespace
@@ -97,7 +98,7 @@ void JobBoard::RecordFailure(const JobKind& kind, NodeId peer, const Status& err
   job.last_error = error;
   job.last_error_millis = clock_->WallNanos() / 1'000'000;
   job.next_attempt_millis = std::max<int64_t>(job.last_error_millis + retry_micros / 1000, 1);
-  job.health = HealthAfter(error, now - entry.failing_since_micros);
+  job.health = HealthAfter(kind, error, now - entry.failing_since_micros);
   if (job.health > entry.logged && LogStuck(0, job)) {
     entry.logged = job.health;
   }

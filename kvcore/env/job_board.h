@@ -22,6 +22,7 @@ namespace kvfs::env {
 struct JobKind {
   std::string_view name;      // for JSON and metrics, so it never changes
   std::string_view activity;  // completes "cannot ..."; a peer's node id is appended
+  bool is_urgent = false;  // a program has already failed, so it is blocked from its first failure
 };
 
 // The numbers are sent between nodes.

@@ -179,6 +179,25 @@ Status ClusterNode::NoteRecoveredKey() {
   return Status::Ok();
 }
 
+void ClusterNode::NoteDroppedNodes() {
+  const auto now = layouts();
+  const auto peers = view();
+  const auto is_dropped = [&](const ring::Member& member) {
+    return member.weight > 0 && !member.is_thin && !peers->IsAlive(member.node) &&
+           now->newest().FindMember(member.node) == nullptr;
+  };
+  if (peers == nullptr || journal_->is_enabled() ||
+      std::ranges::none_of(now->current().members(), is_dropped)) {
+    return;
+  }
+  std::vector<replication::StoreWrite> writes(1);
+  writes[0].key = MayHaveLostContentKey();
+  const Status noted = store_.Apply(std::move(writes), {}).status();
+  if (!noted.ok()) {
+    env::Job(&jobs_, kContentCheckJob).Report(noted, 0);
+  }
+}
+
 Status ClusterNode::MarkAsOutdated() {
   std::vector<replication::StoreWrite> writes(1);
   writes[0].key = antientropy::MayLackChunksKey();
@@ -341,6 +360,7 @@ void ClusterNode::CreateLayoutKeeper() {
   layouts.scheduler = env_.scheduler;
   layouts.jobs = &jobs_;
   layouts.changed = [this](const ring::LayoutStage& stage) {
+    NoteDroppedNodes();
     journal_->OnLayoutChanged();
     if (options_.on_layout) {
       options_.on_layout(stage);

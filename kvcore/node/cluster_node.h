@@ -100,6 +100,7 @@ struct ClusterNodeOptions {
 // A note of a store that has replaced a lost one, or has survived the loss of a majority. All
 // copies of a chunk may be gone then, which only a walk over the files can tell.
 Bytes MayHaveLostContentKey();
+inline constexpr env::JobKind kContentCheckJob{"content-check", "find the content of all files"};
 
 class ClusterNode {
  public:
@@ -199,6 +200,8 @@ class ClusterNode {
   Status MarkAsNew();
   // Says of a copy of a store that it may be older than what the node has acknowledged.
   Status MarkAsOutdated();
+  // A node that is dropped while it is unreachable may have had the only copy of a chunk.
+  void NoteDroppedNodes();
   // A new store that has keys to recover is not that of a new cluster.
   Status NoteRecoveredKey();
   // Lost nodes may have held the only majority of a write, so all replicas of `view` must compare.

@@ -82,9 +82,10 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
     return;  // it was taken out, or had nothing yet: nobody misses it
   }
   if (!is_member) {
+    const bool is_in_named_site = !line.datacentre().empty() && line.datacentre() != "here";
     warnings->Add("joining",
                   Name(line) +
-                      (line.datacentre().empty() ? "" : " of datacentre " + line.datacentre()) +
+                      (is_in_named_site ? " of datacentre " + line.datacentre() : "") +
                       " is up but not in the layout, so it stores no data.",
                   "Add it with `kvfs-admin join " + std::to_string(line.node_id()) +
                       "`, or stop it if you have removed it.");
@@ -136,6 +137,11 @@ void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* 
                       (line.has_seconds_left() ? "; " + TimeLeftText(line.seconds_left()) : "") +
                       ".",
                   "Keep the other replicas up, and replace no other disk until this is over.");
+  }
+  if (line.content_check() == admin::CONTENT_CHECK_PENDING) {
+    warnings->Add("checking-content",
+                  Name(line) + " has yet to check that all files still have their content.",
+                  "Wait, and keep the disks of the nodes that were removed until this is over.");
   }
   if (line.unmerged_keys() > 0) {
     warnings->Add(
@@ -248,6 +254,7 @@ void AddReport(const NodeStatus& report, NodeStatus* line) {
   line->set_layout_hash(report.layout_hash());
   *line->mutable_stuck_jobs() = report.stuck_jobs();
   line->set_may_lack_chunks(report.may_lack_chunks());
+  line->set_content_check(report.content_check());
   line->set_missing_chunks(report.missing_chunks());
   if (report.has_seconds_left()) {
     line->set_seconds_left(report.seconds_left());

@@ -11,6 +11,10 @@ bool Convergence::KeysMatch() const { return differ_in_keys == 0 && comparison.s
 
 bool Convergence::KeysAndChunksMatch() const { return KeysMatch() && differ_in_chunks == 0; }
 
+bool Convergence::MayLackContent() const {
+  return is_refilling || is_checking_content || has_lost_content;
+}
+
 bool Convergence::IsQuiescent() const {
   return KeysMatch() && pending_handoffs == 0 && recovering == 0 && comparison.to_settle() == 0;
 }
@@ -26,6 +30,8 @@ Convergence AssessConvergence(admin::CompareHomesResponse comparison,
     result.pending_handoffs +=
         of_node.chunks() + of_node.unmerged_keys() + of_node.unmerged_changes();
     result.is_refilling |= of_node.may_lack_chunks() && result.differ_in_chunks > 0;
+    result.is_checking_content |= of_node.content_check() == admin::CONTENT_CHECK_PENDING;
+    result.has_lost_content |= of_node.content_check() == admin::CONTENT_CHECK_FOUND_LOSS;
     result.recovering += of_node.recovering_partitions();
   }
   return result;

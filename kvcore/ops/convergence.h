@@ -18,11 +18,14 @@ struct Convergence {
   uint64_t pending_handoffs = 0;  // chunks and partition keys that were accepted without a quorum
   uint64_t recovering = 0;        // replicas of partitions that do not vote yet
   bool is_refilling = false;      // a new store still differs in its chunks
+  bool is_checking_content = false;
+  bool has_lost_content = false;
 
   // All replicas replied and hold the same keys.
   bool KeysMatch() const;
   // All replicas replied and hold the same keys and chunk references.
   bool KeysAndChunksMatch() const;
+  bool MayLackContent() const;
   // The keys match, no handoff or conflict resolution is left that would change them, and every
   // replica votes, so that any one node may be stopped.
   bool IsQuiescent() const;

@@ -8,7 +8,8 @@ namespace {
 
 using Replica = std::pair<uint32_t, env::NodeId>;  // of a partition
 
-// A node that is filling its store has a copy once that equals the copy of a node that is not.
+// A node that may lack chunks has a copy once that equals the copy of a node that lacks none, or
+// of a majority. New disks agree too, but only on holding nothing.
 std::set<Replica> FindIncomplete(const admin::CompareHomesResponse& comparison,
                                  const std::vector<admin::NodeStatus>& lines) {
   const auto is_filling = [&](const admin::HomeSums& home) {
@@ -21,7 +22,11 @@ std::set<Replica> FindIncomplete(const admin::CompareHomesResponse& comparison,
       const auto confirms = [&](const admin::HomeSums& other) {
         return !is_filling(other) && other.chunks() == home.chunks();
       };
-      if (partition.differs_in_chunks() && !home.chunks().empty() &&
+      const auto agreeing =
+          std::ranges::count(partition.homes(), home.chunks(), &admin::HomeSums::chunks);
+      const bool holds_nothing = home.chunks().find_first_not_of('\0') == Bytes::npos;
+      const bool is_of_majority = !holds_nothing && 2 * agreeing > partition.homes_size();
+      if (partition.differs_in_chunks() && !home.chunks().empty() && !is_of_majority &&
           std::ranges::none_of(partition.homes(), confirms)) {
         incomplete.emplace(partition.partition(), home.node_id());
       }
@@ -61,15 +66,24 @@ admin::Copies CountCopies(const ring::RingView& layouts,
   copies.set_fewest(copies.wanted());
   for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
     uint32_t count = 0;
+    bool is_reachable = false;
     for (const env::NodeId node : layout.ChunkReplicas(partition)) {
+      is_reachable |= answering.contains(node);
       count += answering.contains(node) && !incomplete.contains({partition, node}) ? 1 : 0;
     }
+    // Partial copies add up to one, unless the check of the files finds otherwise.
+    count = std::max<uint32_t>(count, is_reachable ? 1 : 0);
     copies.set_fewest(std::min(copies.fewest(), count));
     copies.set_partitions_lacking(copies.partitions_lacking() + (count < copies.wanted() ? 1 : 0));
   }
   for (const admin::NodeStatus& line : lines) {
     if (line.has_seconds_left()) {
       copies.set_seconds_left(std::max(copies.seconds_left(), line.seconds_left()));
+    }
+    if (line.content_check() == admin::CONTENT_CHECK_PENDING) {
+      copies.set_is_unconfirmed(true);
+    } else if (line.content_check() == admin::CONTENT_CHECK_FOUND_LOSS) {
+      copies.set_fewest(0);
     }
   }
   return copies;

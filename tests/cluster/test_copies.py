@@ -37,8 +37,6 @@ class Copies(OperatedCluster):
         self.start_with_content(3)
         expected = self.chunks()
         self.assertEqual(self.status()["copies"], {"wanted": 3, "fewest": 3, "partitions_lacking": 0})
-        for node in (1, 2):  # a new node vouches for its copies only after its first comparison
-            self.cluster.admin(node, "repair")
         self.replace_disk(3, "--bwlimit", "512K")
         copies = harness.wait_for("a time",
                                   lambda: "seconds_left" in (now := self.status()["copies"]) and now, 60)
@@ -56,7 +54,12 @@ class Copies(OperatedCluster):
             self.cluster.stop(node)
             self.cluster.start(node)
         harness.wait_for("the loss to be named", lambda: "no node has the content" in str(self.status()), 120)
-        self.assertFalse(self.succeeds("status"))
+        self.assertEqual(self.status()["copies"]["fewest"], 0)
+        for node in (1, 2, 3):  # the loss must not be forgotten, even for a moment
+            self.cluster.stop(node)
+        self.cluster.start_all()
+        for _ in range(20):
+            self.assertFalse(self.succeeds("status") or self.succeeds("verify"))
         harness.run(["find", self.mount.path, "-type", "f", "-delete"])
         harness.wait_for("status to succeed", lambda: self.succeeds("status"), 120)
 

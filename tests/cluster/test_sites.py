@@ -88,6 +88,26 @@ class Witness(KeyedCluster):
         self.network.partition([1, 2, 6], [3, 4, 5])
         self.assertEqual((west / "file").read_bytes(), content)
 
+    def test_removing_the_site_with_the_only_copy_is_not_healthy(self):
+        self.start(5, 5, {**self.SITES, 5: "/datacentre=third/role=witness"})
+        for node in (1, 2):
+            self.cluster.kill(node)
+        save(self.mount(3, 3) / "file", 1 << 20)
+        for node in (3, 4):
+            self.cluster.kill(node)
+        for node in (1, 2):
+            self.cluster.start(node, options=self.keys(node))
+        wait_for("the removal", lambda: self.admin("apply", "--remove-datacentre", "west", "--wait",
+                                                   check=False).returncode == 0, 120)
+
+        def names_the_loss():
+            for command in ("verify", "status"):
+                done = self.admin(command, check=False)
+                self.assertNotEqual(done.returncode, 0, done.stdout)
+            return "no node has the content" in done.stdout
+
+        wait_for("the loss to be named", names_the_loss, 120)
+
     def test_witness_joins_two_sites(self):
         self.start(4, 5, self.SITES, staged=5)
         top = self.mount(1, 1)

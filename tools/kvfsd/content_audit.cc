@@ -17,7 +17,7 @@ ContentAudit::ContentAudit(node::ClusterNode* node, ops::ClusterAdmin* admin)
     : node_(node),
       admin_(admin),
       job_(node->env().scheduler, node->jobs(),
-           {.kind = {"content-check", "find the content of all files"},
+           {.kind = node::kContentCheckJob,
             .pass = [this] { return RunPass(); },
             .pause_micros = kAuditLookMicros}) {}
 
@@ -31,8 +31,7 @@ Task<env::PassResult> ContentAudit::RunPass() {
   if (!is_due) {
     co_return env::PassEnd::kUnreported;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_filling, store->Contains(antientropy::MayLackChunksKey()));
-  if (is_filling || !node_->IsSound()) {
+  if (node_->layouts()->next() != nullptr || !node_->IsSound()) {  // its share is not final
     co_return env::PassEnd::kUnreported;
   }
   const int64_t began = node_->env().clock->MonotonicMicros();

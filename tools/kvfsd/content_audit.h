@@ -1,6 +1,6 @@
 // ContentAudit: finds the files whose content no node has, after this node has replaced a lost disk
-// or survived the loss of a majority. Replicas that have all lost a chunk agree with each other, so
-// only the files can tell. The job fails until each of them is deleted or written anew.
+// or the cluster has given up an unreachable node. Replicas that have all lost a chunk agree with
+// each other, so only the files can tell. The job fails until each is deleted or written anew.
 //
 // Borrows its arguments. Thread-safe.
 #pragma once

@@ -5,23 +5,31 @@
 #include "kvcore/replication/coordinator/probes.h"
 
 namespace kvfs::client {
+namespace {
+
+constexpr env::JobKind kQuorumJob{"quorum", "change a directory whose majority is out of reach",
+                                  /*is_urgent=*/true};
+
+}  // namespace
 
 RefusalReport::RefusalReport(replication::Coordinator* coordinator, env::Clock* clock,
                              env::Scheduler* scheduler, env::JobBoard* jobs)
     : coordinator_(coordinator),
       clock_(clock),
+      jobs_(jobs),
       job_(scheduler, jobs,
-           {.kind = {"quorum", "change a directory whose majority is out of reach"},
+           {.kind = kQuorumJob,
             .pass = [this] { return Probe(); },
             .pause_micros = replication::kProbeTimeoutMicros,
             .idle_micros = {},
             .begin = env::BackgroundJob::Begin::kAtOnce}) {}
 
-void RefusalReport::Note(std::vector<Bytes> pks) {
+void RefusalReport::Note(std::vector<Bytes> pks, const Status& cause) {
   {
     const std::lock_guard lock(mutex_);
     pks_ = std::move(pks);
   }
+  env::Job(jobs_, kQuorumJob).Report(cause, replication::kProbeTimeoutMicros);
   job_.Start();
 }
 

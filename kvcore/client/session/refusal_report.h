@@ -17,7 +17,7 @@ class RefusalReport {
                 env::JobBoard* jobs);
 
   // Notes the keys of a commit that has found no majority, in place of the last ones.
-  void Note(std::vector<Bytes> pks);
+  void Note(std::vector<Bytes> pks, const Status& cause);
   // No call may follow.
   Task<void> Close() { return job_.Stop(); }
 
@@ -26,6 +26,7 @@ class RefusalReport {
 
   replication::Coordinator* const coordinator_;
   env::Clock* const clock_;
+  env::JobBoard* const jobs_;
   std::mutex mutex_;  // guards the next
   std::vector<Bytes> pks_;
   env::BackgroundJob job_;

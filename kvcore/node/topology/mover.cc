@@ -39,7 +39,7 @@ replication::pb::TransfersReply Mover::Progress() const {
     }
     reply.set_wanted(static_cast<uint32_t>(wanted_.size()));
     reply.set_trouble(trouble_);
-    if (stage.in_transition && !moved_.empty() && moved_.size() < wanted_.size()) {
+    if (stage.in_transition && trouble_.empty() && !moved_.empty() && moved_.size() < wanted_.size()) {
       const auto seconds =
           static_cast<uint64_t>(parts_.clock->MonotonicMicros() - began_micros_) / 1'000'000;
       reply.set_seconds_left(seconds * (wanted_.size() - moved_.size()) / moved_.size());

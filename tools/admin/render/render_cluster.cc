@@ -103,6 +103,12 @@ std::string CopiesText(const admin::ClusterStatus& cluster) {
   if (!cluster.has_copies()) {
     return "";
   }
+  if (copies.partitions_lacking() == 0 && copies.fewest() == 0) {
+    return "some content has no copy\n";
+  }
+  if (copies.partitions_lacking() == 0 && copies.is_unconfirmed()) {
+    return "the nodes are checking that all files have their content\n";
+  }
   if (copies.partitions_lacking() == 0) {
     return "all content has " + Plural(copies.wanted(), "copy", "copies") + "\n";
   }
@@ -115,6 +121,9 @@ json CopiesJson(const admin::Copies& copies) {
   json out = {{"wanted", copies.wanted()},
               {"fewest", copies.fewest()},
               {"partitions_lacking", copies.partitions_lacking()}};
+  if (copies.is_unconfirmed()) {
+    out["unconfirmed"] = true;
+  }
   if (copies.has_seconds_left()) {
     out["seconds_left"] = copies.seconds_left();
   }

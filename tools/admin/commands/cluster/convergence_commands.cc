@@ -145,6 +145,11 @@ std::string ConvergenceText(const Convergence& found) {
   if (found.is_refilling) {
     out += "a node that is new, or has lost its power or its disk, is still fetching content\n";
   }
+  if (found.has_lost_content) {
+    out += "no node has the content of some files; `kvfs-admin fsck` lists them\n";
+  } else if (found.is_checking_content) {
+    out += "a node has yet to check that all files still have their content\n";
+  }
   if (found.KeysMatch()) {
     out += "all replicas of " + Plural(found.comparison.compared(), "partition") +
            " hold the same keys" + (found.differ_in_chunks == 0 ? " and chunks\n" : "\n");
@@ -205,14 +210,14 @@ Result<int> VerifyCommand(const AdminFlags& flags, bool strict) {
   KVFS_ASSIGN_OR_RETURN(const TreeComparison trees, CompareTrees(asker.get()));
   if (flags.json) {
     json result = ConvergenceJson(found);
-    result["converged"] = found.KeysMatch() && !found.is_refilling && trees.is_sound();
+    result["converged"] = found.KeysMatch() && !found.MayLackContent() && trees.is_sound();
     result["trees"] = TreeComparisonJson(trees);
     PrintJson(result);
   } else {
     PrintText(ConvergenceText(found) + TreeComparisonText(trees));
   }
   const bool proved = strict ? found.KeysAndChunksMatch() : found.KeysMatch();
-  return proved && !found.is_refilling && trees.is_sound() ? kExitOk : kExitProblems;
+  return proved && !found.MayLackContent() && trees.is_sound() ? kExitOk : kExitProblems;
 }
 
 Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& path,
@@ -232,7 +237,7 @@ Result<int> WaitConvergedCommand(const AdminFlags& flags, const std::string& pat
               Plural(found.pending_handoffs, "handoff") + ", " +
               Plural(found.recovering, "recovering replica") + ", " +
               Plural(found.comparison.to_settle(), "merged directory", "merged directories"));
-    bool done = found.IsQuiescent();
+    bool done = found.IsQuiescent() && !found.is_checking_content;
     if (done && found.differ_in_chunks > 0) {
       line.Show("checking " + Plural(found.differ_in_chunks, "partition") + " for missing chunks");
       KVFS_ASSIGN_OR_RETURN(done, NoChunkIsMissing(asker.get()));

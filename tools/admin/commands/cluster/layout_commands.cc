@@ -349,6 +349,11 @@ Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& plan_flags, b
   }
   KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
   const uint64_t number = response.apply().layout_number();
+  const size_t copies = staged.plan.next.ChunkReplicas(0).size();
+  if (const size_t before = staged.layout.ChunkReplicas(0).size(); copies < before) {
+    PrintLine(stderr, "note: content will have %s in place of %s",
+              Plural(copies, "copy", "copies").c_str(), std::to_string(before).c_str());
+  }
   if (!flags.json) {
     PrintText(ring::Picture(staged.layout, staged.plan) + "\nLayout " + std::to_string(number) +
               " is committed, and the nodes are moving data." +

@@ -52,7 +52,7 @@ class StatusSource {
     }
     admin::Warning* const warning = status.mutable_cluster()->add_warnings();
     warning->set_message("Cannot get the status of cluster " + cluster_flags_->cluster + ": " +
-                         answer.error().message());
+                         answer.error().message() + ".");
     // A cluster that is connected and still fails has refused this key.
     const bool unreachable = cluster_ == nullptr;
     warning->set_kind(unreachable ? "no-answer" : "not-told");
