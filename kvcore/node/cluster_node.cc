@@ -7,6 +7,7 @@
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/node/dropped_nodes.h"
 #include "kvcore/node/local_first.h"
 #include "kvcore/node/store/boot_note.h"
 #include "kvcore/node/store/counter_floor.h"
@@ -180,19 +181,7 @@ Status ClusterNode::NoteRecoveredKey() {
 }
 
 void ClusterNode::NoteDroppedNodes() {
-  const auto now = layouts();
-  const auto peers = view();
-  const auto is_dropped = [&](const ring::Member& member) {
-    return member.weight > 0 && !member.is_thin && !peers->IsAlive(member.node) &&
-           now->newest().FindMember(member.node) == nullptr;
-  };
-  if (peers == nullptr || journal_->is_enabled() ||
-      std::ranges::none_of(now->current().members(), is_dropped)) {
-    return;
-  }
-  std::vector<replication::StoreWrite> writes(1);
-  writes[0].key = MayHaveLostContentKey();
-  const Status noted = store_.Apply(std::move(writes), {}).status();
+  const Status noted = journal_->is_enabled() ? Status::Ok() : NoteDropped(*layouts(), &store_);
   if (!noted.ok()) {
     env::Job(&jobs_, kContentCheckJob).Report(noted, 0);
   }

@@ -6,6 +6,7 @@
 
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/node/dropped_nodes.h"
 #include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/compare_homes.h"
@@ -63,15 +64,18 @@ bool MayLackChunks(node::ClusterNode* node) {
   return !node->journal()->is_enabled() && (!is_noted.ok() || *is_noted);
 }
 
-admin::ContentCheck ContentCheckOf(node::ClusterNode* node) {
-  const Result<bool> is_due = node->store()->Contains(node::MayHaveLostContentKey());
-  if (node->journal()->is_enabled() || (is_due.ok() && !*is_due)) {
-    return admin::CONTENT_CHECK_NOT_DUE;
+Task<admin::ContentCheck> ContentCheckOf(node::ClusterNode* node) {
+  if (node->journal()->is_enabled()) {
+    co_return admin::CONTENT_CHECK_NOT_DUE;
+  }
+  const Result<bool> is_due = co_await node::IsContentCheckDue(node);
+  if (is_due.ok() && !*is_due) {
+    co_return admin::CONTENT_CHECK_NOT_DUE;
   }
   const auto has_found_loss = [](const env::JobState& job) {
     return job.name == node::kContentCheckJob.name && job.last_error.code() == Code::kCorruption;
   };
-  return std::ranges::any_of(node->jobs()->ListStuck(), has_found_loss)
+  co_return std::ranges::any_of(node->jobs()->ListStuck(), has_found_loss)
              ? admin::CONTENT_CHECK_FOUND_LOSS
              : admin::CONTENT_CHECK_PENDING;
 }
@@ -122,6 +126,7 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
       if (!report.ok()) {
         co_return ErrorResponse(report.status());
       }
+      report->set_content_check(co_await ContentCheckOf(node_));
       *response.mutable_report()->mutable_node() = std::move(*report);
       break;
     }
@@ -143,7 +148,7 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
         co_return ErrorResponse(hints.status());
       }
       hints->set_may_lack_chunks(MayLackChunks(node_));
-      hints->set_content_check(ContentCheckOf(node_));
+      hints->set_content_check(co_await ContentCheckOf(node_));
       *response.mutable_hints() = std::move(*hints);
       break;
     }
@@ -240,7 +245,6 @@ Result<admin::NodeStatus> ClusterAdmin::Report() {
         (node_->env().clock->MonotonicMicros() - counts.last_calm_micros) / 1000));
   }
   report.set_may_lack_chunks(MayLackChunks(node_));
-  report.set_content_check(ContentCheckOf(node_));
   const antientropy::RefillMeter::Estimate refill = EstimateRefill(node_);
   report.set_missing_chunks(refill.missing_chunks);
   if (refill.seconds_left.has_value()) {

@@ -5,6 +5,7 @@
 #include "kvcore/base/plural.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/pk_items.h"
+#include "kvcore/node/dropped_nodes.h"
 
 namespace kvfs::tools {
 namespace {
@@ -27,11 +28,12 @@ Task<env::PassResult> ContentAudit::RunPass() {
     co_return env::PassEnd::kUnreported;
   }
   replication::LocalStore* const store = node_->store();
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_due, store->Contains(node::MayHaveLostContentKey()));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_due, co_await node::IsContentCheckDue(node_));
   if (!is_due) {
     co_return env::PassEnd::kUnreported;
   }
-  if (node_->layouts()->next() != nullptr || !node_->IsSound()) {  // its share is not final
+  const auto layouts = node_->layouts();
+  if (layouts->next() != nullptr || !node_->IsSound()) {  // its share is not final
     co_return env::PassEnd::kUnreported;
   }
   const int64_t began = node_->env().clock->MonotonicMicros();
@@ -39,6 +41,9 @@ Task<env::PassResult> ContentAudit::RunPass() {
   const int64_t took = node_->env().clock->MonotonicMicros() - began;
   job_.set_pause(std::max(kAuditLookMicros, walked.ok() ? 0 : kPausePerWalk * took));
   KVFS_CO_RETURN_IF_ERROR(walked);
+  if (node_->layouts() != layouts) {  // which may have dropped another node
+    co_return env::PassEnd::kUnreported;
+  }
   std::vector<replication::StoreWrite> writes(
       1, replication::WriteOf(node::MayHaveLostContentKey(), std::nullopt));
   co_return env::CheckedUnless(store->Apply(std::move(writes), {}).status());

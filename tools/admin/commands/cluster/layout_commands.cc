@@ -185,6 +185,16 @@ struct Staged {
   ring::Plan plan;
 };
 
+std::string FewerCopiesText(const Staged& staged) {
+  const size_t before = staged.layout.ChunkReplicas(0).size();
+  const size_t after = staged.plan.next.ChunkReplicas(0).size();
+  if (after >= before) {
+    return "";
+  }
+  return "\nContent will have " + Plural(after, "copy", "copies") + " in place of " +
+         std::to_string(before) + ".\n";
+}
+
 Result<Staged> Stage(Asker* asker, const PlanFlags& flags) {
   ops::AdminRequest request;
   request.mutable_ring();
@@ -320,7 +330,7 @@ Result<int> PlanCommand(const AdminFlags& flags, const PlanFlags& plan_flags) {
   if (flags.json) {
     PrintJson(PlanJson(staged.plan));
   } else {
-    PrintText(ring::Picture(staged.layout, staged.plan) +
+    PrintText(ring::Picture(staged.layout, staged.plan) + FewerCopiesText(staged) +
               "\nNothing was changed. Run `kvfs-admin apply` with the same options to do it.\n");
   }
   return kExitOk;
@@ -349,13 +359,9 @@ Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& plan_flags, b
   }
   KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
   const uint64_t number = response.apply().layout_number();
-  const size_t copies = staged.plan.next.ChunkReplicas(0).size();
-  if (const size_t before = staged.layout.ChunkReplicas(0).size(); copies < before) {
-    PrintLine(stderr, "note: content will have %s in place of %s",
-              Plural(copies, "copy", "copies").c_str(), std::to_string(before).c_str());
-  }
   if (!flags.json) {
-    PrintText(ring::Picture(staged.layout, staged.plan) + "\nLayout " + std::to_string(number) +
+    PrintText(ring::Picture(staged.layout, staged.plan) + FewerCopiesText(staged) + "\nLayout " +
+              std::to_string(number) +
               " is committed, and the nodes are moving data." +
               (wait ? "\n" : "\n`kvfs-admin transfers` shows the progress.\n"));
     std::fflush(stdout);
