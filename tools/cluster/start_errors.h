@@ -1,6 +1,7 @@
 // Errors for a program that gives up waiting for its cluster, with the likely causes.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "kvcore/base/status.h"
