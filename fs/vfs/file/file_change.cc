@@ -34,7 +34,9 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
   }
   if (!drops_dirty) {
     bool synced = false;
-    const Errno drained = co_await PublishDirtyLocked(state, Extent::kAll, false, &synced);
+    // Buffered bytes that no longer fit must not keep a file from shrinking.
+    const Errno drained =
+        co_await PublishDirtyLocked(state, Extent::kAll, false, &synced, frees_space);
     if (!drained.ok()) {
       co_return drained;
     }

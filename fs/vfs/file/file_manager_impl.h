@@ -122,11 +122,12 @@ class FileManagerImpl final : public FileManager {
   // for the handles.
   Task<Errno> PublishDirty(FileState* state, Extent extent, bool sync);
   // The same with state->publishing held by the caller.
-  Task<Errno> PublishDirtyLocked(FileState* state, Extent extent, bool sync, bool* synced);
+  Task<Errno> PublishDirtyLocked(FileState* state, Extent extent, bool sync, bool* synced,
+                                 bool may_use_reserve = false);
   Task<Errno> TryPublish(FileState* state, const ContentChange* change,
                          const PublishOptions* options, const std::function<void()>* published);
   // The oldest generation, if there is one.
-  Task<Errno> PublishOldestLocked(FileState* state, bool sync);
+  Task<Errno> PublishOldestLocked(FileState* state, bool sync, bool may_use_reserve = false);
   Task<void> PublishSealed(Pin pin);
   // After a sync: that what was published without one was still there.
   Task<Errno> ConfirmPublished(FileState* state);

@@ -206,6 +206,18 @@ TEST_F(FileManagerTest, AFullDiskIsSaidByWriteAndDeletingHelps) {
   EXPECT_TRUE(Flush(ref, handle).ok());
 }
 
+TEST_F(FileManagerTest, FileShrinksAlthoughItsBufferedBytesNoLongerFit) {
+  const InodeRef ref = bench_.Create("f");
+  const FileHandle handle = Open(ref);
+  ASSERT_TRUE(bench_.Write(ref, 0, Pattern(8 * kChunk)).ok());
+  ASSERT_TRUE(Flush(ref, handle).ok());
+  ASSERT_TRUE(bench_.Write(ref, 8 * kChunk, Pattern(kChunk / 2, 1)).ok());
+  memory().SetCapacity(memory().bytes());
+  ASSERT_EQ(Flush(ref, handle).value(), ENOSPC);
+  EXPECT_TRUE(Truncate(ref, kChunk).ok());
+  EXPECT_EQ(PublishedSize(ref), kChunk);
+}
+
 TEST_F(FileManagerTest, HolesCostNothing) {
   const InodeRef ref = bench_.Create("f");
   const FileHandle handle = Open(ref);

@@ -36,7 +36,8 @@ Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* c
   co_return reloaded == Errno(ESTALE) ? reloaded : Errno(EIO);
 }
 
-Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
+Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
+                                                 bool may_use_reserve) {
   // The kernel sends the rest of a split write at once, or there is none. Publishing only the first
   // part would let another mount append between the two.
   constexpr int64_t kRestOfWriteMicros = 250'000;
@@ -67,6 +68,7 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
   options.mtime = generation->mtime;
   options.attributes = generation->attributes;
   options.sync = sync;
+  options.may_use_reserve = may_use_reserve;
   options.of_writer = true;
   options.generation = generation.get();
   std::function<void()> pop = [this, state] {
@@ -112,7 +114,7 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync) {
 }
 
 Task<Errno> FileManagerImpl::PublishDirtyLocked(FileState* state, Extent extent, bool sync,
-                                                bool* synced) {
+                                                bool* synced, bool may_use_reserve) {
   uint64_t last = 0;
   {
     std::lock_guard lock(state->mutex);
@@ -131,7 +133,7 @@ Task<Errno> FileManagerImpl::PublishDirtyLocked(FileState* state, Extent extent,
       }
       is_last = state->dirty.front()->number == last;
     }
-    const Errno published = co_await PublishOldestLocked(state, sync && is_last);
+    const Errno published = co_await PublishOldestLocked(state, sync && is_last, may_use_reserve);
     if (!published.ok()) {
       co_return published;
     }
