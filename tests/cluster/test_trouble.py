@@ -31,8 +31,9 @@ LOST_PERCENT = 30  # of the packets
 class Worker(threading.Thread):
     """Makes, writes, reads and lists files on a mount, and remembers how long each took."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, may_be_refused=False):
         super().__init__()
+        self.refusals = (TimeoutError,) if may_be_refused else ()
         self.directory = directory
         self.stop = threading.Event()
         self.began = time.monotonic()
@@ -55,17 +56,23 @@ class Worker(threading.Thread):
 
     def run(self):
         number = 0
+        made = set()
         try:
             while not self.stop.is_set():
                 # In many directories, which lie on different nodes first.
                 folder = os.path.join(self.directory, str(number % 50))
-                if number < 50:
-                    self.timed(os.mkdir, folder)
                 path = os.path.join(folder, str(number))
-                self.timed(self.write, path)
-                self.timed(self.read, path)
-                self.timed(os.stat, path)
-                self.timed(os.listdir, folder)
+                try:
+                    if folder not in made:
+                        self.timed(os.makedirs, folder, 0o777, True)  # a refused one may have happened
+                        made.add(folder)
+                    self.timed(self.write, path)
+                except self.refusals:
+                    pass
+                else:
+                    self.timed(self.read, path)
+                    self.timed(os.stat, path)
+                    self.timed(os.listdir, folder)
                 number += 1
         except (OSError, AssertionError) as error:
             self.failure = error
@@ -244,8 +251,14 @@ class WhatIsMoved(unittest.TestCase):
         # Each directory costs some 2 KB of messages beside what differs in it.
         self.assertLessEqual(max(self.write_while_away("many", MANY_FOLDERS, 1000)), MAX_HINTS)
 
-    def test_links_that_flap(self):
-        worker = Worker(os.path.join(self.mount.path, "flapping"))
+    def test_links_that_flap_fail_no_call_of_a_mount_that_continues(self):
+        mount = self.cluster.mount("continuing", options=("-o", "without_quorum=continue"))
+        self.flap(Worker(os.path.join(mount.path, "flapping")))
+
+    def test_links_that_flap_at_most_refuse_changes(self):
+        self.flap(Worker(os.path.join(self.mount.path, "flapping"), may_be_refused=True))
+
+    def flap(self, worker):
         os.mkdir(worker.directory)
         worker.start()
         for _ in range(FLAPS):
