@@ -356,8 +356,14 @@ Task<void> JournalStream::SkipRestOf(uint64_t ino) {
 }
 
 Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
-  const bool needs_no_copy =
-      reply->keeps_settled() && !shared_.awaits_bases() && shared_.journal->has_tree();
+  // The peer counts stashed records as received, although the tree does not show them yet.
+  Frontier received_so_far = shared_.journal->extent().applied;
+  JoinInto(&received_so_far, link->stashed);
+  const bool has_stashed_settled =
+      !link->stashed.empty() &&
+      CoversAll(received_so_far, shared_.progress->OfPeer(link->peer, Stage::kFloor));
+  const bool needs_no_copy = (reply->keeps_settled() || has_stashed_settled) &&
+                             !shared_.awaits_bases() && shared_.journal->has_tree();
   // A parked call that was given up has no base.
   if (reply->has_base() && shared_.is_member() && !needs_no_copy) {
     const Status met =

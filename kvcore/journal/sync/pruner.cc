@@ -11,13 +11,25 @@ constexpr int64_t kUndoMillis = int64_t{30} * 86'400'000;
 
 }  // namespace
 
+void Pruner::NoteRemovals() {
+  const auto members = shared_.members->Get();
+  for (const auto& [node, millis] : members->roster.removed) {
+    removed_[node] = millis;
+  }
+}
+
 // After an undo, the removed machine then catches up like any that was away. A copy of the tree
 // would not do if it has removed this side too, and deleted records of its own.
-bool Pruner::KeepsForUndo() const {
+bool Pruner::KeepsForUndo(const Frontier& settled) {
+  NoteRemovals();
   const auto members = shared_.members->Get();
   const int64_t since = shared_.clock->WallNanos() / 1'000'000 - kUndoMillis;
-  return std::ranges::any_of(members->roster.removed,
-                             [since](const auto& removal) { return removal.second > since; });
+  std::erase_if(removed_, [&](const auto& removal) {
+    const auto& [node, millis] = removal;
+    return millis <= since ||
+           (!members->roster.removed.contains(node) && shared_.progress->Holds(node, settled));
+  });
+  return !removed_.empty();
 }
 
 Counts Pruner::NewlySettled() {
@@ -40,6 +52,7 @@ env::BackgroundJob::Spec Pruner::JobSpec() {
 
 Task<env::PassResult> Pruner::RunPass() {
   (void)co_await shared_.Sleep(kReportDelayMicros);  // so that one batch serves many reports
+  NoteRemovals();  // an undo may come before the records that settle now are deleted
   const Counts settled = NewlySettled();
   Status status = settlement_.Save();
   const Status deleted = co_await Prune(settled);
@@ -74,7 +87,7 @@ Task<Status> Pruner::Prune(Counts settled) {
   Frontier pruned = pruned_;
   JoinInto(&pruned, settled);
   pruned.ShareBaseOf(floor);
-  if (!KeepsForUndo() && shared_.progress->AllReachableHold(pruned)) {
+  if (!KeepsForUndo(pruned) && shared_.progress->AllReachableHold(pruned)) {
     status = co_await DeleteRecords(Ahead(pruned, deleted_));
     KVFS_CO_RETURN_IF_ERROR(status);
     deleted_ = pruned;

@@ -16,8 +16,9 @@ class Pruner {
  private:
   env::BackgroundJob::Spec JobSpec();
   Task<env::PassResult> RunPass();
-  // Whether this node keeps the settled records for a removed machine.
-  bool KeepsForUndo() const;
+  void NoteRemovals();
+  // Whether this node keeps the `settled` records for a machine that is or was removed.
+  bool KeepsForUndo(const Frontier& settled);
   // Returns the settled records that this process has not dealt with.
   Counts NewlySettled();
   Task<Status> Prune(Counts settled);
@@ -29,6 +30,8 @@ class Pruner {
   Settlement settlement_{shared_};
   Frontier pruned_;
   Frontier deleted_;  // the same, unless it KeepsForUndo()
+  std::map<env::NodeId, int64_t>
+      removed_;  // with the time; also after an undo, until it catches up
   env::BackgroundJob job_{shared_.scheduler, shared_.jobs, JobSpec()};
 };
 
