@@ -187,14 +187,18 @@ class LocalFirst(OnAMount, unittest.TestCase):
         self.machines.shell(1, "", "kvfs-admin fsck .")
 
     def test_another_machine_rewinds_offline(self):
+        def tree():  # on the other machine, a directory may have shown the time at which a change arrived
+            return harness.describe_tree(self.top / "d", directory_times=False)
+
         self.shell(TREE)
-        then, original = moment(), harness.describe_tree(self.top / "d")
+        then, original, touched = moment(), tree(), (self.top / "d/sub").stat().st_mtime
         self.shell("rm -r d")
         eventually(lambda: self.assertRegex(self.machines.shell(2, "", "kvfs status ."),
                                             "History: 1.. MiB, .* for 7 days"))
         with self.machines.apart():
             self.machines.shell(2, "", f"kvfs rewind d --at {then}")
-        eventually(lambda: self.assertEqual(harness.describe_tree(self.top / "d"), original))
+        eventually(lambda: self.assertEqual(tree(), original))
+        eventually(lambda: self.assertEqual((self.top / "d/sub").stat().st_mtime, touched))
 
     def test_machine_local_files_return_and_stay_here(self):
         self.shell("printf '.env\\ntarget/\\n' > .kvfsignore; mkdir -p p/target q; echo code > p/code\n"

@@ -170,7 +170,7 @@ class Joining(Household):
     def test_the_first_copy_resumes_after_a_kill_on_either_side(self):
         size = 24 << 20
         harness.run(["sh", "-ec", f"head -c {size} /dev/urandom | split -b 100K"], cwd=self.path(1))
-        original = harness.describe_tree(self.path(1))
+        original = harness.describe_tree(self.path(1), directory_times=False)  # these may differ
         joining = threading.Thread(target=self.join, args=(2, self.invite(), "-o", "bwlimit=1M"),
                                    kwargs={"code": None})
         joining.start()
@@ -185,7 +185,7 @@ class Joining(Household):
             os.kill(status(machine)["process"]["pid"], signal.SIGKILL)
         wait_for("the rest", lambda: status(2).get("journal", {}).get("mode") == "local", 120)
         self.lose(1)
-        self.assertEqual(harness.describe_tree(self.path(2)), original)
+        self.assertEqual(harness.describe_tree(self.path(2), directory_times=False), original)
         self.assertLess(self.network.received(2), 1.5 * size)
 
     def test_a_mount_in_use_stays_standalone(self):
