@@ -17,8 +17,8 @@ MIB = 1 << 20
 # Without zeros, which are not stored at the end of a chunk.
 NOISE = "noise() { head -c $1 /dev/urandom | tr '\\0' x; }\n"
 FILES = """
-mkdir work media; echo small > media/small
-for name in work/a work/b media/a media/b media/c; do noise 3M > $name; done
+mkdir site media; echo small > media/small
+for name in site/a site/b media/a media/b media/c; do noise 3M > $name; done
 """
 # The ways in which programs save $1.
 SAVES = {
@@ -76,15 +76,15 @@ class OnDemand(unittest.TestCase):
             self.laptop("ls -lR; du; find . -size +1M; mv media/a media/moved; rm media/b; : < media/c")
         self.assertRegex(self.laptop("kvfs status ."), r"Content: 1 full copy.*\nCache: 0 B of 32")
         self.assertIn("(thin)", self.server("kvfs status ."))
-        digest = self.laptop("cksum work/a")
+        digest = self.laptop("cksum site/a")
         self.machines.separate()
         self.machines.remount(LAPTOP)
-        self.assertEqual(self.laptop("cksum work/a; cat media/small"), digest + "small\n")
-        self.assertEqual([self.cached(name) for name in ("work/a", "work/b")], ["all", "none"])
-        for script in ("cat work/b", "echo x | dd of=work/b conv=notrunc", "echo x | dd of=work/b seek=9"):
+        self.assertEqual(self.laptop("cksum site/a; cat media/small"), digest + "small\n")
+        self.assertEqual([self.cached(name) for name in ("site/a", "site/b")], ["all", "none"])
+        for script in ("cat site/b", "echo x | dd of=site/b conv=notrunc", "echo x | dd of=site/b seek=9"):
             self.assertRegex(self.laptop(script, code=1), r"^[^\0]*timed out[^\0]*$")
         self.assertEqual(self.lost_content(), [])
-        self.laptop("ls -lR; du; mv work/b b; rm media/moved; noise 1M > media/c")
+        self.laptop("ls -lR; du; mv site/b b; rm media/moved; noise 1M > media/c")
         self.assertEqual(self.cached("media/c"), "all,unsent")
         self.assertEqual(self.cache()["unsent_bytes"], MIB)
         self.assertIn("not yet on a full machine", self.laptop("kvfs-admin explain media/c"))
@@ -96,10 +96,10 @@ class OnDemand(unittest.TestCase):
         self.machines.check_one_tree()
 
     def test_pins_cover_later_files_moves_and_restarts(self):
-        self.assertIn("fetching 9", self.laptop("kvfs pin work media/c; kvfs sync ."))
-        self.assertEqual(self.cached("work/a"), "all,pinned")
-        self.server("mkdir work/new; cd work/new; repository; noise 2M > big; cd ../..\n"
-                    "mv media/a work/moved; ln media/b work/linked; seq 99999 > t; mv t media/c; mv work w")
+        self.assertIn("fetching 9", self.laptop("kvfs pin site media/c; kvfs sync ."))
+        self.assertEqual(self.cached("site/a"), "all,pinned")
+        self.server("mkdir site/new; cd site/new; repository; noise 2M > big; cd ../..\n"
+                    "mv media/a site/moved; ln media/b site/linked; seq 99999 > t; mv t media/c; mv site w")
         self.machines.converge()
         self.assertIn("is pinned", self.laptop("kvfs evict w/a", code=1))
         self.assertIn("no pin of its own", self.laptop("kvfs unpin w/a", code=1))
@@ -160,24 +160,24 @@ class OnDemand(unittest.TestCase):
                 self.assertEqual(self.cached(f"c/{kind}.{way}"), "none", (kind, way))
 
     def test_sync_after_a_return_fetches_the_latest_versions(self):
-        self.laptop("kvfs pin work/a; cksum work/b; kvfs sync .")
+        self.laptop("kvfs pin site/a; cksum site/b; kvfs sync .")
         for restarts in (False, True, False):
             self.laptop("kvfs pause .")
             self.assertIn("may be outdated", self.laptop("kvfs sync .", code=None))
-            expected = self.server("noise 200K > work/a; noise 200K > work/b; cksum work/?")
+            expected = self.server("noise 200K > site/a; noise 200K > site/b; cksum site/?")
             if restarts:
                 self.machines.remount(LAPTOP)
             report = self.laptop("kvfs resume .; kvfs sync . --json; kvfs pause .")
-            self.assertEqual(self.laptop("cksum work/?"), expected)
+            self.assertEqual(self.laptop("cksum site/?"), expected)
             self.assertIn('"cache_may_be_outdated": false', report)
 
     def test_pin_covers_a_directory_that_is_made_anew_but_not_the_trash(self):
         self.machines.remount(SERVER, "-o", "trash=1")
-        self.laptop("kvfs pin work/a; kvfs sync .")
-        self.server("rm -r work; mkdir work; noise 1M > work/a; noise 1M > work/b")
+        self.laptop("kvfs pin site/a; kvfs sync .")
+        self.server("rm -r site; mkdir site; noise 1M > site/a; noise 1M > site/b")
         self.machines.converge()
-        self.assertEqual([self.cached(name) for name in ("work/a", "work/b")], ["all,pinned", "none"])
-        self.assertEqual(self.cache()["pins"], ["/work/a"])
+        self.assertEqual([self.cached(name) for name in ("site/a", "site/b")], ["all,pinned", "none"])
+        self.assertEqual(self.cache()["pins"], ["/site/a"])
 
     def test_small_file_stays_kept_after_a_restart(self):
         self.laptop("cat media/small; echo 1 > mine")
@@ -209,27 +209,27 @@ class OnDemand(unittest.TestCase):
     def test_scan_leaves_the_files_in_use(self):
         self.server("mkdir archive; for i in $(seq 24); do noise 3M > archive/$i; done")
         self.machines.converge()
-        self.laptop("cksum work/a work/b media/a; cksum work/a work/b")
-        self.server("noise 3M > t; mv t work/b")
+        self.laptop("cksum site/a site/b media/a; cksum site/a site/b")
+        self.server("noise 3M > t; mv t site/b")
         self.machines.converge()
         self.machines.remount(LAPTOP)
         self.laptop("cksum archive/*")
         eventually(lambda: self.assertLessEqual(self.cache()["cached_bytes"], 32 * MIB))
-        self.assertEqual([self.cached(name) for name in ("work/a", "work/b", "media/a")],
+        self.assertEqual([self.cached(name) for name in ("site/a", "site/b", "media/a")],
                          ["all", "all", "none"])
 
     def test_small_changes_to_pinned_and_cached_files_cost_little(self):
-        self.laptop("kvfs pin work; kvfs sync .; cksum media/a")
+        self.laptop("kvfs pin site; kvfs sync .; cksum media/a")
         before = self.machines.network.received(LAPTOP)
         self.server("""
-            for block in $(seq 0 32 767); do for name in work/a media/a; do
+            for block in $(seq 0 32 767); do for name in site/a media/a; do
                 noise 100 | dd of=$name bs=4K seek=$block conv=notrunc,fsync
             done; done
-            { echo inserted; cat work/b; } > work/.b.tmp; mv work/.b.tmp work/b""")
+            { echo inserted; cat site/b; } > site/.b.tmp; mv site/.b.tmp site/b""")
         self.machines.converge()
         self.assertLess(self.machines.network.received(LAPTOP) - before, MIB)  # of 9 MiB in new chunks
         self.machines.separate()
-        script = "cksum work/a work/b media/a"
+        script = "cksum site/a site/b media/a"
         self.assertEqual(self.laptop(script), self.server(script))
 
     def test_ten_times_the_cache_passes_through_a_small_disk(self):
@@ -254,7 +254,7 @@ class OnDemand(unittest.TestCase):
         eventually(lambda: self.laptop("kvfs cache . --size ALL"))
         eventually(lambda: self.assertEqual(self.cache(SERVER)["full_copies"], 2))
         self.machines.remount(LAPTOP)
-        eventually(lambda: self.server("kvfs pin work; kvfs cache . --size 32M"))
+        eventually(lambda: self.server("kvfs pin site; kvfs cache . --size 32M"))
         eventually(lambda: self.server("kvfs evict media/small"))  # it needs the laptop, which has restarted
         eventually(lambda: self.assertEqual(self.cache(SERVER)["cached_bytes"], 9 * MIB))
         self.assertIn("evicted 9", self.server("kvfs evict ."))
@@ -267,7 +267,7 @@ class OnDemand(unittest.TestCase):
         then = f"@{time.time():.6f}"
         with self.no_download(except_bytes=MIB // 8):  # a conflict's first chunk tells the file's format
             self.laptop("kvfs snapshot . s; kvfs clone media clone")
-            self.laptop(f"rm -r work; kvfs rewind work --at {then}")
+            self.laptop(f"rm -r site; kvfs rewind site --at {then}")
             with self.machines.apart():
                 self.laptop("echo laptop > media/a; mv media/b kept; kvfs clone media/c offline")
                 self.server("noise 3M > media/a; rm media/b media/c")
@@ -275,7 +275,7 @@ class OnDemand(unittest.TestCase):
             eventually(lambda: self.laptop("kvfs-admin fsck .; kvfs-admin scrub --data .; kvfs-admin gc ."))
         self.machines.converge()
         self.machines.check_one_tree()
-        backup = f"kvfs-admin backup work {self.machines.base}/backup --name"
+        backup = f"kvfs-admin backup site {self.machines.base}/backup --name"
         self.laptop(f"{backup} first; kvfs evict .")
         self.assertEqual(json.loads(self.laptop(f"{backup} second --json"))["read_bytes"], 0)
 
@@ -283,22 +283,22 @@ class OnDemand(unittest.TestCase):
         def problems(machine):
             return " ".join(self.machines.shell(machine, "", "kvfs status .", code=2).split())
 
-        digest = self.laptop("cksum work/a")
+        digest = self.laptop("cksum site/a")
         name = json.loads(self.server("kvfs status . --json"))["machines"][0]["name"]
         self.machines.run(SERVER, "kvfs", "umount", self.machines.path(SERVER))
         shutil.rmtree(self.machines.data(SERVER))
         self.assertIn("1 full copy", self.machines.join(SERVER, "--name", name, inviter=LAPTOP))
         eventually(lambda: self.assertEqual(
-            os.getxattr(self.machines.path(SERVER, "work/a"), "user.kvfs.cached"), b"all"))
-        self.assertEqual(self.server("cksum work/a"), digest)
+            os.getxattr(self.machines.path(SERVER, "site/a"), "user.kvfs.cached"), b"all"))
+        self.assertEqual(self.server("cksum site/a"), digest)
         for machine in (SERVER, LAPTOP):
             eventually(lambda: self.assertRegex(problems(machine), r"no machine has .* and 3 other files"))
-        self.assertIn("Input/output error", self.laptop("cat work/b", code=1))
+        self.assertIn("Input/output error", self.laptop("cat site/b", code=1))
         self.machines.remount(SERVER)
         self.server("rm media/a media/b; echo restored > media/c")
-        eventually(lambda: self.assertIn("content of /work/b;", problems(SERVER)))
-        self.assertIn("work/b", self.server("kvfs-admin fsck .", code=2))
-        self.server("rm work/b")
+        eventually(lambda: self.assertIn("content of /site/b;", problems(SERVER)))
+        self.assertIn("site/b", self.server("kvfs-admin fsck .", code=2))
+        self.server("rm site/b")
         eventually(lambda: self.assertEqual(self.lost_content(), []))
 
 
@@ -310,7 +310,7 @@ class BecomingThin(unittest.TestCase):
         machines.converge()
         printed = machines.shell(LAPTOP, "", "kvfs cache --size 1G . && kvfs evict media")
         self.assertIn("Cache: 15", printed)
-        for path, cached in (("media/a", b"none"), ("work/a", b"all")):
+        for path, cached in (("media/a", b"none"), ("site/a", b"all")):
             self.assertEqual(os.getxattr(machines.path(LAPTOP, path), "user.kvfs.cached"), cached)
 
 

@@ -39,6 +39,7 @@ class Worker(threading.Thread):
         self.began = time.monotonic()
         self.took = []  # (second in which it began, seconds)
         self.failure = None
+        self.files_read = 0
 
     def timed(self, function, *arguments):
         began = time.monotonic()
@@ -73,6 +74,7 @@ class Worker(threading.Thread):
                     self.timed(self.read, path)
                     self.timed(os.stat, path)
                     self.timed(os.listdir, folder)
+                    self.files_read += 1
                 number += 1
         except (OSError, AssertionError) as error:
             self.failure = error
@@ -270,6 +272,7 @@ class WhatIsMoved(unittest.TestCase):
         worker.join(60)
         self.assertFalse(worker.is_alive(), "an operation hangs")
         self.assertIsNone(worker.failure)
+        self.assertGreater(worker.files_read, 0)
         longest = max(took for _, took in worker.took)
         harness.log(f"{len(worker.took)} operations, the longest took {longest:.1f} s")
         self.assertLess(longest, LONGEST_SECONDS)
