@@ -189,10 +189,10 @@ class StartPages(unittest.TestCase):
         harness.log(f"{step.machine}# {command}  ({time.monotonic() - began:.1f} s)\n{output}".rstrip())
 
     def test_one_machine(self) -> None:
-        self.follow("doc/start/one-machine.md", MACHINES[:1])
+        self.follow("doc/guides/mounting.md", MACHINES[:1])
 
     def test_several_machines(self) -> None:
-        self.follow("doc/start/several-machines.md", MACHINES)
+        self.follow("doc/guides/machines.md", MACHINES)
 
     def test_your_folder(self) -> None:
         self.follow("doc/start/your-folder.md", MACHINES[:2])

@@ -65,7 +65,7 @@ class Booted(unittest.TestCase):
         networks = star_network(self.directory, len(users))
         guests = {name: self.start(name, *users[i], networks[i], f"192.168.1.{11 + i}")
                   for i, name in enumerate(pages.MACHINES)}
-        self.follow("doc/start/several-machines.md", guests)
+        self.follow("doc/guides/machines.md", guests)
         first, second, third = guests.values()
         second.cut_power()
         for guest in (first, third):
@@ -117,7 +117,7 @@ class Booted(unittest.TestCase):
 
     def test_one_machine_is_enabled_and_disabled(self):
         guest = self.start("desktop")
-        self.follow("doc/start/one-machine.md", {"first": guest})
+        self.follow("doc/guides/mounting.md", {"first": guest})
         self.assertIn("`cd /`", self.user(guest, "cd kvfs; kvfs enable .; exit", code=1))
         self.assertEqual(guest.root("find /var/lib/systemd/linger /home/alice/.config ! -type d"), "")
         guest.root("systemctl mask --runtime --now polkit")
