@@ -1,7 +1,7 @@
 """The oracle of the two-mount model test: what each call must return, and how soon.
 
 Reference makes each call on a local directory and records it as a Step. It also tracks what each
-mount may still have cached, by the rules of doc/reference/guarantees.md. A call whose result may be old is
+mount may still have cached, as doc/operations/quorum-mounts.md allows. A call whose result may be old is
 recorded as polled. A call that cannot be repeated is preceded by polled lookups of whatever it
 needs that may be old. Everything else must match at the first try."""
 
