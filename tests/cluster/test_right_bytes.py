@@ -156,6 +156,24 @@ class LocalFirst(OnAMount, unittest.TestCase):
                         self.assertIn(".env", names)
                         united.add(machine)
 
+    def test_program_that_stands_in_a_united_directory_keeps_its_local_files(self):
+        self.on(1, "echo '*.env' > .kvfsignore")
+        inside = {}
+        with self.machines.apart():
+            for machine in (1, 2):
+                self.on(machine, "mkdir d; touch d/$M; echo $M > d/old.env")
+                inside[machine] = os.open(self.machines.path(machine, "d"), os.O_RDONLY)
+                self.addCleanup(os.close, inside[machine])
+        for machine, directory in inside.items():
+            by_path = self.machines.path(machine, "d")
+            self.assertEqual(sorted(os.listdir(by_path)), ["1", "2", "old.env"])
+            self.assertEqual(sorted(os.listdir(directory)), ["1", "2", "old.env"])
+            os.close(os.open("made.env", os.O_CREAT | os.O_EXCL, dir_fd=directory))
+            os.rename("old.env", "new.env", src_dir_fd=directory, dst_dir_fd=directory)
+            self.assertEqual(sorted(os.listdir(by_path)), ["1", "2", "made.env", "new.env"])
+            os.unlink("made.env", dir_fd=directory)
+            self.assertEqual(self.on(machine, "ls d; cat d/new.env"), f"1\n2\nnew.env\n{machine}\n")
+
     def test_close_stores_each_overwrite_that_write_has_accepted(self):
         self.on(1, "kvfs history --keep off .; head -c 40M /dev/urandom > f")
         self.machines.remount(1, "--capacity=256M")

@@ -132,6 +132,9 @@ class Vfs {
   virtual void Forget(Ino ino, uint64_t count) = 0;
   // Whether the kernel may keep names that it was told of the directory, and that there are none.
   virtual bool MayKeepNames(Ino directory) const = 0;
+  // Returns the directory that serves the calls on `directory`: the one into which a merge has
+  // united it, or else itself.
+  virtual Ino HeirOf(Ino directory) const = 0;
   // Whether every change that the kernel has not made is reported to the KernelCache just now.
   virtual bool ReportsAllChanges() const = 0;
   virtual Task<FsResult<Attr>> GetAttr(Ino ino) = 0;

@@ -1,6 +1,7 @@
 // VfsImpl: what other mounts have changed.
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "fs/meta/model/keys.h"
@@ -47,6 +48,11 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
   const ForeignChanges meaning = Understand(changes);
   for (const auto& [directory, heir] : meaning.heirs) {
     inodes_.SetHeir(directory, heir);
+  }
+  if (options_.on_changes) {  // before any invalidation makes the kernel ask again
+    options_.on_changes(meaning);
+  }
+  for (const Ino directory : meaning.heirs | std::views::keys) {
     if (client_->local_replica() != nullptr && inodes_.Find(directory)) {
       kernel_.ForgetListingSoon(directory);
       moves_.ExpireEntriesSoon(directory);
@@ -63,9 +69,6 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
       worker_.RunNow();
     }
     on_demand_->OnChanges(changes);
-  }
-  if (options_.on_changes) {
-    options_.on_changes(meaning);
   }
   invalidator_.InvalidateNames(meaning, events_.Note(changes));
   invalidator_.InvalidateInodes(meaning);

@@ -62,6 +62,7 @@ class VfsImpl final : public Vfs {
     const auto ref = inodes_.Find(directory);
     return ref ? !strong_.Has(ref->ino) && inodes_.HeirOf(*ref) == *ref : !strong_.Has(directory);
   }
+  Ino HeirOf(Ino directory) const override { return inodes_.HeirOf({directory, directory}).ino; }
   bool ReportsAllChanges() const override {
     const client::LocalReplica* const replica = client_->local_replica();
     return replica != nullptr ? replica->has_tree() : !policy_.has_other_writers;

@@ -21,8 +21,15 @@ Bytes KeptNameOf(const Bytes& name, bool is_directory) { return is_directory ? n
 
 }  // namespace
 
+Ino Border::ShadowOwnerOf(Ino parent) const {
+  return parts_.shadows->Find(parent) != 0 ? parent : parts_.shared->HeirOf(parent);
+}
+
 Ino Border::LocalParent(Ino parent) const {
-  return IsLocalIno(parent) ? StoredLocalIno(parent) : parts_.shadows->Find(parent);
+  if (IsLocalIno(parent)) {
+    return StoredLocalIno(parent);
+  }
+  return parts_.shadows->vfs() == nullptr ? 0 : parts_.shadows->Find(ShadowOwnerOf(parent));
 }
 
 Task<FsResult<Border::Found>> Border::FindLocal(Ino parent, Bytes name) {
@@ -37,7 +44,8 @@ Task<FsResult<Border::Found>> Border::FindLocal(Ino parent, Bytes name) {
 }
 
 Task<FsResult<Border::Found>> Border::FindShared(Ino parent, Bytes name) {
-  const InodeRef directory{parent, parent};
+  const Ino heir = parts_.shared->HeirOf(parent);
+  const InodeRef directory{heir, heir};
   const auto node = co_await parts_.names->Lookup(directory, std::move(name));
   KVFS_CO_RETURN_IF_ERROR(node.ok() || node.error() == Errno(ENOENT) ? Errno() : node.error());
   co_return node.ok() ? FoundOn(Side::kShared, node->attr, node->ref.ino) : Found();
@@ -276,6 +284,7 @@ Task<FsResult<Ino>> Border::PrepareParent(Ino parent) {
   if (IsLocalIno(parent)) {
     co_return StoredLocalIno(parent);
   }
+  parent = ShadowOwnerOf(parent);
   const InodeRef directory{parent, parent};
   KVFS_CO_ASSIGN_OR_RETURN(const Attr attr, co_await parts_.names->GetAttr(directory));
   if (attr.is_frozen) {

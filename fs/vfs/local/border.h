@@ -59,8 +59,13 @@ class Border {
   Task<FsResult<Ino>> PrepareParent(Ino parent);
   // The same, but makes nothing, and returns 0 if there is none.
   Ino LocalParent(Ino parent) const;
+  // Follows a change of the local children of `parent`. Requires the store's lock.
+  Task<Errno> Refresh(Ino parent) const { return parts_.shadows->Refresh(ShadowOwnerOf(parent)); }
 
  private:
+  // Returns the directory whose shadow has the local children of `parent`. A program may still
+  // stand in a directory that has been united with another, and whose shadow has moved there.
+  Ino ShadowOwnerOf(Ino parent) const;
   // Goes by the lists alone.
   Task<FsResult<bool>> IsListed(EntryName entry, bool is_directory);
   // Returns the side of the database that the name would be a companion of, or kNone.

@@ -28,7 +28,7 @@ Task<FsResult<std::shared_ptr<const MixedListings::LocalNames>>> MixedListings::
   constexpr size_t kMaxDirectories = 16;
   const auto local = std::make_shared<LocalNames>();
   local->version = shadows_->version();
-  const Ino shadow = shadows_->Find(ino);
+  const Ino shadow = border_->LocalParent(ino);
   if (shadow == 0) {
     co_return std::shared_ptr<const LocalNames>(local);
   }

@@ -65,7 +65,7 @@ class SplitVfsImpl final : public SplitVfs {
       return AfterFollowing<FsResult<NodeReply>>(
           [=, this] { return Lookup(parent, name, attempt); });
     }
-    return !IsLocalIno(parent) && shadows_.Find(parent) != 0
+    return !IsLocalIno(parent) && border_.LocalParent(parent) != 0
                ? LookUpBoth(parent, std::move(name), attempt)
                : Shown(IsLocalIno(parent),
                        Of(parent)->Lookup(Stored(parent), std::move(name), attempt));
@@ -132,6 +132,7 @@ class SplitVfsImpl final : public SplitVfs {
   bool MayKeepNames(Ino ino) const override {
     return IsLocalIno(ino) || shared_->MayKeepNames(ino);
   }
+  Ino HeirOf(Ino ino) const override { return shared_->HeirOf(ino); }
   bool ReportsAllChanges() const override { return shared_->ReportsAllChanges(); }
   uint64_t DirtyBytes(Ino ino) const override { return Of(ino)->DirtyBytes(InoInStore(ino)); }
   bool IsOpen(Ino ino) const override { return Of(ino)->IsOpen(InoInStore(ino)); }
@@ -507,7 +508,8 @@ Task<Errno> SplitVfsImpl::FsyncDirectory(Ino ino) {
 }
 
 Task<FsResult<NodeReply>> SplitVfsImpl::LookUpBoth(Ino parent, Bytes name, PathAttempt attempt) {
-  const auto local = co_await Shown(true, shadows_.vfs()->Lookup(shadows_.Find(parent), name));
+  const Ino shadow = border_.LocalParent(parent);
+  const auto local = co_await Shown(true, shadows_.vfs()->Lookup(shadow, name));
   if (local.ok() || (local.error() != Errno(ENOENT) && local.error() != Errno(ESTALE))) {
     co_return local;
   }
@@ -578,7 +580,7 @@ Task<FsResult<Reply>> SplitVfsImpl::MakeAt(Side side, EntryName entry, Call make
   const auto guard = co_await shadows_.Lock();
   KVFS_CO_ASSIGN_OR_RETURN(const Ino shadow, co_await border_.PrepareParent(entry.parent));
   auto made = co_await Shown(true, make(shadows_.vfs(), shadow));
-  (void)co_await shadows_.Refresh(entry.parent);
+  (void)co_await border_.Refresh(entry.parent);
   co_return made;
 }
 
@@ -632,9 +634,10 @@ Task<Errno> SplitVfsImpl::RemoveOn(Side side, EntryName entry, bool is_directory
   Errno done;
   if (side == Side::kLocal) {
     const auto guard = co_await shadows_.Lock();
-    done = co_await (shadows_.vfs()->*remove)(shadows_.Find(entry.parent), entry.name, attempt);
+    const Ino shadow = border_.LocalParent(entry.parent);
+    done = co_await (shadows_.vfs()->*remove)(shadow, entry.name, attempt);
     KVFS_CO_RETURN_IF_ERROR(done);
-    co_return co_await shadows_.Refresh(entry.parent);
+    co_return co_await border_.Refresh(entry.parent);
   }
   if (is_directory) {
     done = co_await RemoveShadowAt(entry.parent, entry.name);
@@ -674,9 +677,9 @@ Task<Errno> SplitVfsImpl::RenameOn(Side side, EntryName from, EntryName to, Rena
     done = co_await shadows_.vfs()->Rename(border_.LocalParent(from.parent), from.name, parent,
                                            to.name, mode);
     KVFS_CO_RETURN_IF_ERROR(done);
-    done = co_await shadows_.Refresh(from.parent);
+    done = co_await border_.Refresh(from.parent);
     KVFS_CO_RETURN_IF_ERROR(done);
-    co_return co_await shadows_.Refresh(to.parent);
+    co_return co_await border_.Refresh(to.parent);
   }
   if (mode == RenameMode::kReplace) {
     done = co_await RemoveShadowAt(to.parent, to.name);
