@@ -76,12 +76,16 @@ class Warnings {
   admin::ClusterStatus* const status_;
 };
 
-void WarnOfNode(const NodeStatus& line, const ring::LayoutId& layout, Warnings* warnings) {
+void WarnOfNode(const NodeStatus& line, const ring::Layout& placed, Warnings* warnings) {
+  const ring::LayoutId& layout = placed.id();
   const bool is_member = line.in_layout() || line.is_listed();
   if (line.is_removed() || (!is_member && line.state() != "up")) {
     return;  // it was taken out, or had nothing yet: nobody misses it
   }
-  if (!is_member) {
+  if (!is_member && placed.FindAbsentee(line.node_id()) != nullptr) {
+    warnings->Add("joining", Name(line) + " has returned, and is about to take its share again.",
+                  "Wait; `kvfs-admin transfers` shows the progress.");
+  } else if (!is_member) {
     const bool is_in_named_site = !line.datacentre().empty() && line.datacentre() != "here";
     warnings->Add("joining",
                   Name(line) +
@@ -306,7 +310,7 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
                  "Bring back the nodes listed below; `kvfs-admin ring` shows which hold what.");
   }
   for (const NodeStatus& line : lines) {
-    WarnOfNode(line, layout.id(), &warnings);
+    WarnOfNode(line, layout, &warnings);
   }
   WarnOfPlaces(layout, &warnings);
   return status;

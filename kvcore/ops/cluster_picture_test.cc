@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "kvcore/client/placement/layout_placement.h"
+#include "kvcore/ring/plan.h"
 
 namespace kvfs::ops {
 namespace {
@@ -137,6 +138,17 @@ TEST_F(ClusterPicture, WhoHasComeButIsNoMember) {
   // Nobody misses it, and who was taken out is stopped in the end.
   view_.Put(9).state = State::kLeft;
   EXPECT_TRUE(Kinds(Summarise(layout(), Lines())).empty());
+}
+
+TEST_F(ClusterPicture, NodeThatReturnsFromTheDeadNeedsNoCommand) {
+  const auto plan =
+      ring::PlanChange(layout(), {{.kind = ring::Change::Kind::kAbsent, .member = {.node = 3}}});
+  ASSERT_TRUE(plan.ok());
+  const auto status = Summarise(plan->next, DescribeNodes(plan->next, view_));
+  const auto note = std::ranges::find(status.warnings(), "joining", &admin::Warning::kind);
+  ASSERT_NE(note, status.warnings().end());
+  EXPECT_TRUE(note->message().contains("has returned")) << note->message();
+  EXPECT_FALSE(note->advice().contains("kvfs-admin join")) << note->advice();
 }
 
 class TwoZones : public ClusterPicture {

@@ -52,6 +52,8 @@ class Minority(unittest.TestCase):
             self.refused(lambda: fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB))
         cause = "change a directory whose majority is out of reach: no quorum"
         wait_for("status to name the cause", lambda: cause in status(), 60)
+        asked = run([*self.network.on(3), binary("kvfs-admin"), "status", "--data", few], check=False)
+        self.assertEqual(asked.returncode, 2, asked.stdout)
         self.assertEqual(Path(mount.log).read_text().count(cause), 1)
 
         self.network.heal()
