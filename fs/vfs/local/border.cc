@@ -22,7 +22,8 @@ Bytes KeptNameOf(const Bytes& name, bool is_directory) { return is_directory ? n
 }  // namespace
 
 Ino Border::ShadowOwnerOf(Ino parent) const {
-  return parts_.shadows->Find(parent) != 0 ? parent : parts_.shared->HeirOf(parent);
+  const Ino heir = parts_.shared->HeirOf(parent);
+  return parts_.shadows->Find(heir) != 0 ? heir : parent;
 }
 
 Ino Border::LocalParent(Ino parent) const {
@@ -44,9 +45,7 @@ Task<FsResult<Border::Found>> Border::FindLocal(Ino parent, Bytes name) {
 }
 
 Task<FsResult<Border::Found>> Border::FindShared(Ino parent, Bytes name) {
-  const Ino heir = parts_.shared->HeirOf(parent);
-  const InodeRef directory{heir, heir};
-  const auto node = co_await parts_.names->Lookup(directory, std::move(name));
+  const auto node = co_await parts_.names->Lookup(SharedDirectory(parent), std::move(name));
   KVFS_CO_RETURN_IF_ERROR(node.ok() || node.error() == Errno(ENOENT) ? Errno() : node.error());
   co_return node.ok() ? FoundOn(Side::kShared, node->attr, node->ref.ino) : Found();
 }
@@ -165,7 +164,7 @@ Task<FsResult<Side>> Border::ExceptionOf(EntryName entry, Found found) {
 
 // git holds the lock of its index while it writes the working tree.
 Task<FsResult<bool>> Border::IsInCheckout(Ino directory) {
-  for (InodeRef above{directory, directory};;) {
+  for (InodeRef above = SharedDirectory(directory);;) {
     KVFS_CO_ASSIGN_OR_RETURN(const Found repository,
                              co_await Find(above.ino, Bytes(git::kDirectoryName)));
     if (repository.is_directory) {
@@ -284,8 +283,7 @@ Task<FsResult<Ino>> Border::PrepareParent(Ino parent) {
   if (IsLocalIno(parent)) {
     co_return StoredLocalIno(parent);
   }
-  parent = ShadowOwnerOf(parent);
-  const InodeRef directory{parent, parent};
+  const InodeRef directory = SharedDirectory(parent);
   KVFS_CO_ASSIGN_OR_RETURN(const Attr attr, co_await parts_.names->GetAttr(directory));
   if (attr.is_frozen) {
     co_return Errno(EROFS);

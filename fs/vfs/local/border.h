@@ -33,6 +33,11 @@ class Border {
   explicit Border(const Parts& parts) : parts_(parts) {}
   const Parts& parts() const { return parts_; }
 
+  // Returns where the shared store has the entries of a directory that the kernel names.
+  InodeRef SharedDirectory(Ino directory) const {
+    const Ino heir = parts_.shared->HeirOf(directory);
+    return {heir, heir};
+  }
   // `parent` is the kernel's number, and may be a local directory. A local name hides a shared one.
   Task<FsResult<Found>> Find(Ino parent, Bytes name);
   Task<FsResult<Found>> FindLocal(Ino parent, Bytes name);

@@ -28,7 +28,7 @@ struct BothListings {
 Task<FsResult<BothListings>> ListBothSides(Border* border, Ino directory,
                                            const groups::DirectoryKind* kind) {
   constexpr uint32_t kPageEntries = 512;
-  const InodeRef shared{directory, directory};
+  const InodeRef shared = border->SharedDirectory(directory);
   BothListings listing;
   bool has_more = true;
   for (uint64_t cookie = 0; has_more;) {
@@ -78,7 +78,7 @@ Task<FsResult<Side>> SideOfEnclosingGroup(Border* border, EntryName entry) {
   KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
                            co_await PathOfDirectory(parts.client, entry.parent));
   for (ByteView above = path;;) {
-    const InodeRef directory{entry.parent, entry.parent};
+    const InodeRef directory = border->SharedDirectory(entry.parent);
     KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode inode,
                              co_await LoadInode(parts.client, directory, Freshness::kRecent));
     if ((inode.record.has_unit() && groups::MayBeMemberOfUnit(entry.name)) ||
