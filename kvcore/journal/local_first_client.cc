@@ -65,24 +65,24 @@ void LocalFirstClient::SetChangeListener(client::ChangeListener listener) {
 // ---- Where a call is served ----
 
 bool LocalFirstClient::IsAtHand(ByteView pk) const {
-  if (!has_tree() || may_be_behind_) {
+  if (!has_tree() || may_be_behind()) {
     return false;
   }
   const Result<bool> is_strong = shared_.journal->IsStrong(pk);
   return is_strong.ok() && !*is_strong;
 }
 
-Task<Result<client::TreeClient*>> LocalFirstClient::FindServer() {
+Task<Result<LocalFirstClient::Server>> LocalFirstClient::FindServer() {
   client::TreeClient* const server = trunk_->server();
   if (!has_tree()) {
     env::Wake(shared_.jobs);
-    may_be_behind_ = true;
+    ++begun_calls_;
     const Journal::Extent extent = shared_.journal->extent();
     server->NoteSeen(Ahead(extent.applied, extent.floor));
-    co_return server;
+    co_return Server(server, [this](client::TreeClient* /*borrowed*/) { ++ended_calls_; });
   }
-  if (may_be_behind_) {
-    const bool is_idle = server->is_idle();
+  if (may_be_behind()) {
+    const uint64_t ended = ended_calls_;  // first, so that the next has all that they have shown
     const Frontier seen = server->seen();
     const std::function<bool()> has_seen = [&] { return shared_.journal->HasApplied(seen); };
     const bool is_current =
@@ -90,9 +90,9 @@ Task<Result<client::TreeClient*>> LocalFirstClient::FindServer() {
     if (!is_current) {
       co_return CopyingError();
     }
-    may_be_behind_ = !is_idle;
+    covered_calls_ = ended;
   }
-  co_return nullptr;
+  co_return Server();
 }
 
 Task<Status> LocalFirstClient::ConfirmIfStrong(Bytes pk) {
@@ -152,7 +152,7 @@ Task<Result<std::vector<std::optional<client::Item>>>> LocalFirstClient::GetMany
   if (std::ranges::all_of(keys, is_at_hand)) {
     co_return ReadItems(keys);
   }
-  KVFS_CO_ASSIGN_OR_RETURN(client::TreeClient* const server, co_await FindServer());
+  KVFS_CO_ASSIGN_OR_RETURN(const Server server, co_await FindServer());
   if (server != nullptr) {
     co_return co_await server->Get(std::move(keys), client::Level::kQuorum);
   }
@@ -166,7 +166,7 @@ Task<Result<std::vector<std::optional<client::Item>>>> LocalFirstClient::GetMany
 Task<Result<client::ScanPage>> LocalFirstClient::Scan(Bytes pk, Bytes begin, Bytes end,
                                                       uint32_t limit) {
   if (!IsAtHand(pk)) {
-    KVFS_CO_ASSIGN_OR_RETURN(client::TreeClient* const server, co_await FindServer());
+    KVFS_CO_ASSIGN_OR_RETURN(const Server server, co_await FindServer());
     if (server != nullptr) {
       co_return co_await server->Scan(pk, begin, end, limit, client::Level::kQuorum);
     }
@@ -284,8 +284,8 @@ Task<client::CommitResult> LocalFirstClient::Submit(client::Commit commit) {
 }
 
 Task<client::CommitResult> LocalFirstClient::Route(client::Commit* commit) {
-  if (!has_tree() || may_be_behind_) {
-    const Result<client::TreeClient*> server = co_await FindServer();
+  if (!has_tree() || may_be_behind()) {
+    const Result<Server> server = co_await FindServer();
     if (!server.ok()) {
       co_return FailedCommit(server.status());
     }

@@ -75,6 +75,9 @@ class LocalFirstClient final : public client::ForwardingClient {
   Result<client::ScanPage> ReadRange(ByteView pk, ByteView begin, ByteView end, uint32_t limit);
 
  private:
+  // Counts a call that another member serves as under way, for as long as it is held.
+  using Server = std::shared_ptr<client::TreeClient>;
+
   int64_t Deadline() const { return shared_.Now() + options_.cluster.timeout_micros; }
   bool is_remote() const { return shared_.mode() == Mode::kRemote; }
   const TreeStore& tree() const { return *shared_.journal->tree(); }
@@ -83,7 +86,9 @@ class LocalFirstClient final : public client::ForwardingClient {
   // Whether the key can be read here without waiting for anything.
   bool IsAtHand(ByteView pk) const;
   // Returns the client through which another member serves this call, or null if this node can.
-  Task<Result<client::TreeClient*>> FindServer();
+  Task<Result<Server>> FindServer();
+  // Whether another member may have shown the mount records that this node lacks.
+  bool may_be_behind() const { return covered_calls_ != begun_calls_; }
   // Waits until the key may be read here.
   Task<Status> ConfirmIfStrong(Bytes pk);
   Task<client::CommitResult> Route(client::Commit* commit);
@@ -96,8 +101,11 @@ class LocalFirstClient final : public client::ForwardingClient {
   ExactLog exact_{replicator_, trunk_->client()};
   JournalReplica replica_{replicator_, trunk_.get(), &unsent_, options_.cluster.timeout_micros};
   Committer committer_;
-  // Whether another member may have shown the mount records that this node lacks.
-  std::atomic<bool> may_be_behind_{false};
+  // These count the calls that other members serve: covered <= ended <= begun. A call is covered
+  // once this node is known to have the records that it has shown.
+  std::atomic<uint64_t> begun_calls_{0};
+  std::atomic<uint64_t> ended_calls_{0};
+  std::atomic<uint64_t> covered_calls_{0};
 };
 
 }  // namespace kvfs::journal
