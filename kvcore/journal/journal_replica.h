@@ -42,7 +42,7 @@ class JournalReplica final : public client::LocalReplica {
 
   client::ContentCache* cache() override { return replicator_->cache(); }
   uint64_t node_id() const override { return shared_.self(); }
-  bool has_tree() const override { return shared_.journal->has_tree(); }
+  bool has_tree() const override { return shared_.mode() == Mode::kLocal; }
   uint64_t connectivity() const override;
   bool IsAbsent(uint64_t node) const override;
   bool is_any_disk_full() const override { return shared_.progress->IsAnyFull(); }

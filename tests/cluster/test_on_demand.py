@@ -315,14 +315,41 @@ class BecomingThin(unittest.TestCase):
 
 
 class Servers(unittest.TestCase):
-    def test_mount_keeps_working_while_its_node_becomes_a_member(self):
+    def join_two_servers(self):
         cluster = cluster_harness.Cluster(2)
         self.addCleanup(cluster.close)
         cluster.start_all().wait_until_all_count()
         mount = harness.Mount(base=os.path.join(cluster.base, "third")).start(
             "--listen", f"127.0.0.1:{cluster_harness.free_ports(1)[0]}", "--join", cluster.addresses[1],
             "--cluster", cluster.name, "-o", "local_first")
-        eventually(lambda: cluster.admin(1, "apply", "--set", "3/weight=0", "--wait"))
+        return cluster, mount
+
+    def test_overwrite_goes_on_when_its_node_stops_being_a_member(self):
+        cluster, mount = self.join_two_servers()
+        path = os.path.join(mount.path, "f")
+        cluster_harness.write(path, "the former content")
+        eventually(lambda: cluster.admin(1, "apply", "--set", "3/weight=2", "--wait"))
+        done = threading.Event()
+
+        with open(path, "wb", buffering=0) as file:
+            def write():
+                while not done.wait(0.05):
+                    os.pwrite(file.fileno(), b"new", 0)
+
+            def leave():
+                try:
+                    cluster.admin(1, "apply", "--set", "3/weight=0", "--wait")
+                    cluster.admin(1, "wait-converged")
+                finally:
+                    done.set()
+
+            cluster_harness.together(leave, write)
+            os.pwrite(file.fileno(), b"new!", 0)
+        for reader in (mount, cluster.mount()):
+            self.assertEqual(cluster_harness.read(os.path.join(reader.path, "f")), "new!")
+
+    def test_mount_keeps_working_while_its_node_becomes_a_member(self):
+        cluster, mount = self.join_two_servers()
         joined = threading.Event()
 
         def write(name):
@@ -331,6 +358,7 @@ class Servers(unittest.TestCase):
 
         def join():
             try:
+                eventually(lambda: cluster.admin(1, "apply", "--set", "3/weight=0", "--wait"))
                 eventually(lambda: cluster.admin(1, "apply", "--set", "3/weight=1", "--wait"))
             finally:
                 joined.set()

@@ -31,13 +31,13 @@ bool KeepAsFormer(Node* file, RecordDraft* record) {
   return true;
 }
 
-void FinishDraft(Node* file, RecordDraft* record) {
+void FinishDraft(Node* file, uint64_t writer, RecordDraft* record) {
   std::vector<pb::Fact> formers;
   std::vector<pb::Fact> annotations;
   for (const pb::Fact* content : ValuesOf(file->facts.own, pb::Fact::CONTENT)) {
-    if (IsFormerHere(file->facts, *content)) {
+    if (IsFormerFor(writer, file->facts, *content)) {
       formers.push_back(*content);
-    } else if (IsOwnDraft(file->facts, content)) {
+    } else if (writer != 0 && DraftWriterOf(file->facts, *content) == writer) {
       annotations.push_back(AnnotationOn(pb::Fact::FINISHED, *content));
     }
   }

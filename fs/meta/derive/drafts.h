@@ -13,7 +13,8 @@ bool WritesDraft(Node* file, std::optional<writers::Stage> stage, RecordDraft* r
 // Keeps the shown content for the other machines. Returns false if that is a draft already, which
 // the next one simply replaces.
 bool KeepAsFormer(Node* file, RecordDraft* record);
-// Lets all machines show this one's draft, if it has one.
-void FinishDraft(Node* file, RecordDraft* record);
+// Lets all machines show the draft of the node `writer`, if it has one. That is another node than
+// this one if its mount has lost its tree meanwhile, and works through this member.
+void FinishDraft(Node* file, uint64_t writer, RecordDraft* record);
 
 }  // namespace kvfs::fs::derive

@@ -157,12 +157,12 @@ uint64_t DraftWriterOf(const InodeFacts& file, const pb::Fact& content) {
   return is_draft ? content.writer() : 0;
 }
 
-bool IsFormerHere(const InodeFacts& file, const pb::Fact& content) {
-  const auto by_viewer = [&](const pb::Fact& fact) {
-    return fact.kind() == pb::Fact::FORMER && fact.writer() == file.viewer &&
+bool IsFormerFor(uint64_t writer, const InodeFacts& file, const pb::Fact& content) {
+  const auto by_writer = [&](const pb::Fact& fact) {
+    return fact.kind() == pb::Fact::FORMER && fact.writer() == writer &&
            fact.key() == TargetKey(content);
   };
-  return std::ranges::any_of(file.own, by_viewer);
+  return std::ranges::any_of(file.own, by_writer);
 }
 
 Facts* PartFor(const pb::Fact& fact, InodeFacts* inode) {

@@ -58,8 +58,8 @@ const pb::Fact* FindAnnotation(const Facts& facts, Kind kind, const pb::Fact& ta
 bool WantsName(const InodeFacts& file);
 // Returns the node that has yet to finish the content, or 0.
 uint64_t DraftWriterOf(const InodeFacts& file, const pb::Fact& content);
-// Whether a draft of the viewer stands in the content's place.
-bool IsFormerHere(const InodeFacts& file, const pb::Fact& content);
+// Whether a draft of the node `writer` stands in the content's place.
+bool IsFormerFor(uint64_t writer, const InodeFacts& file, const pb::Fact& content);
 
 // Returns the part of `inode` that holds the register, which may be a new link.
 Facts* PartFor(const pb::Fact& fact, InodeFacts* inode);

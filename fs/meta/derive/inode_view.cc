@@ -112,7 +112,7 @@ class FileViewer {
     std::vector<const pb::Fact*> values = ValuesOf(file_.own, pb::Fact::CONTENT);
     const auto is_withheld = [this](const pb::Fact* value) {
       const uint64_t writer = DraftWriterOf(file_, *value);
-      return (writer != 0 && writer != file_.viewer) || IsFormerHere(file_, *value);
+      return (writer != 0 && writer != file_.viewer) || IsFormerFor(file_.viewer, file_, *value);
     };
     if (!std::ranges::all_of(values, is_withheld)) {
       std::erase_if(values, is_withheld);

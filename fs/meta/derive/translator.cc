@@ -88,9 +88,8 @@ class Translator {
       node->facts.is_directory() ? WriteDirectory(node, &operation) : WriteFile(node, &operation);
     }
     for (const writers::Writer& writer : commit_.writers) {
-      Node* const file = workspace_->Get(writer.file);
-      if (writer.node == file->facts.viewer && writer.stage != writers::Stage::kDraft) {
-        FinishDraft(file, draft_);
+      if (writer.stage != writers::Stage::kDraft) {
+        FinishDraft(workspace_->Get(writer.file), writer.node, draft_);
       }
     }
     for (const auto& [ck, note] : commit_.notes) {

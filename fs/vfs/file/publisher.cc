@@ -97,6 +97,11 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness, Readers 
   if (!inode.ok()) {
     co_return inode.error() == Errno(ENOENT) ? Errno(ESTALE) : inode.error();
   }
+  if (state->writer.stage() == writers::Stage::kDraft && !client_->local_replica()->has_tree()) {
+    // Another member has answered, and shows the content that the draft is to replace.
+    const Errno finished = co_await Retreat(state, writers::Stage::kOpen);
+    co_return finished.ok() ? kRetry : finished;
+  }
   {
     // Every change of the content changes the record too.
     std::lock_guard lock(state->mutex);
