@@ -356,6 +356,26 @@ TEST_F(DbSpaceTest, ReclaimWaitsForTheScavengeThatARefusalHasPosted) {
   EXPECT_GE(db_->GetSpace()->available_bytes, 8 * kMiB);
 }
 
+TEST_F(DbSpaceTest, ReclaimRepeatsTheWorkThatAFullDiskHasStopped) {
+  options_.reserve_bytes = 0;
+  options_.blob_file_bytes = kMiB;
+  Open();
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(PutChunk(Key(i), 64 << 10).ok());
+    machine_.scheduler->RunUntilIdle();
+  }
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(Delete(Key(i)).ok());
+  }
+  const uint64_t used = machine_.files->UsedBytes();
+  machine_.files->SetCapacity(used);
+  ASSERT_EQ(machine_.scheduler->Run(db_->CompactAll()).code(), Code::kNoSpace);
+  machine_.files->SetCapacity(used + 3 * kMiB);
+  const Task<void> reclaimed = db_->Reclaim(8 * kMiB);
+  ASSERT_TRUE(machine_.scheduler->RunUntil([&] { return reclaimed.IsDone(); }));
+  EXPECT_LT(machine_.files->UsedBytes(), used - 5 * kMiB);
+}
+
 TEST_F(DbSpaceTest, TheCapacityHolds) {
   options_.reserve_bytes = 64 * kMiB;
   options_.capacity_bytes = 24 * kMiB;

@@ -107,9 +107,8 @@ Task<void> DbImpl::Reclaim(uint64_t bytes) {
     // Before the space, so that what is freed in between counts twice instead of not at all.
     std::unique_lock lock(mutex_);
     const uint64_t garbage = GarbageBytes();
-    // While the disk has no room for the work itself, only deleting files can help.
-    const bool can_work = background_error_.ok() && !retry_armed_;
-    const bool is_busy = can_work && (Busy() || pending_scavenges_ > 0);
+    const bool can_work = background_error_.ok();
+    const bool is_busy = can_work && !retry_armed_ && (Busy() || pending_scavenges_ > 0);
     const bool is_working = is_busy || deleter_.WaitingBytes() > 0;
     lock.unlock();
     const Result<env::SpaceInfo> space = GetSpace();
@@ -141,6 +140,7 @@ Task<void> DbImpl::Reclaim(uint64_t bytes) {
     // The last round may have passed over garbage that nobody was waiting for.
     if (!is_working && !scavenges) {
       garbage_before_round = garbage;
+      retry_armed_ = false;  // work that had no room may have it by now, and the caller waits
       work_wanted_ = true;
       Schedule();
     }
