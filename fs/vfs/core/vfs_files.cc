@@ -341,6 +341,9 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
     co_return EBADF;
   }
   files_->EndReading(file->ref.ino, file->file);
+  if (!file->is_for_writing()) {
+    co_return 0;  // a reader neither waits for the writes of others, nor hears of their errors
+  }
   if (file->is_stale) {
     co_return Errno(file->has_written ? ESTALE : 0);
   }

@@ -147,6 +147,22 @@ TEST(VfsErrorTest, WhatCouldNotBeWrittenBackGoesWithItsFile) {
   EXPECT_EQ(vfs->GetStats().files.dirty_bytes, 0u);
 }
 
+TEST(VfsErrorTest, CloseOfAReaderSucceedsWhileWritesAreRefused) {
+  TestVfs vfs(1, VfsOptions());
+  const Ino file = vfs.WriteFile(kRootIno, "f", "old");
+  const auto writer = vfs.Await(vfs->Open(file, O_WRONLY));
+  const auto reader = vfs.Await(vfs->Open(file, O_RDONLY));
+  ASSERT_TRUE(writer.ok() && reader.ok());
+  ASSERT_EQ(Error(vfs.Await(vfs->Write(file, writer->handle, 0, "new"))), 0);
+  vfs.store().memory().FailApply(Status::NoSpace("full"));
+  EXPECT_EQ(vfs.Await(vfs->Fsync(file, writer->handle, false)).value(), ENOSPC);
+  EXPECT_EQ(vfs.Await(vfs->Flush(file, reader->handle)).value(), 0);
+  vfs.store().memory().FailApply(Status::Ok());
+  for (const uint64_t handle : {reader->handle, writer->handle}) {
+    EXPECT_TRUE(vfs.Await(vfs->Release(file, handle)).ok());
+  }
+}
+
 TEST_F(VfsTest, AppendsGoToTheEndWhereverItIs) {
   const Ino file = vfs.WriteFile(kRootIno, "f", "one");
   auto first = vfs.Await(vfs->Open(file, O_WRONLY | O_APPEND));
