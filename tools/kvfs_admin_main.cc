@@ -385,7 +385,7 @@ class Commands {
 
   void AddConflicts(CLI::App* app) {
     CLI::App* conflicts =
-        AddGroup(app, &flags_, "conflicts", "Manage conflicts left by network partitions");
+        AddGroup(app, &flags_, "conflicts", "Manage conflicts between machines");
     Add(conflicts, "list", "List the open conflicts of a mount or directory",
         [this](CLI::App* sub) {
           sub->add_option("PATH", path_, "Any path on a mount (default: the only local mount)");

@@ -42,9 +42,9 @@ constexpr char kLocalFooter[] = R"(Example:
   kvfs local take ~/kvfs/project/target
   kvfs local clean ~/kvfs/project
 
-New names that match a line of .kvfsignore stay on their machine, and out of
-its backups. The syntax is that of .gitignore. An existing file keeps
-its side, also when it is saved again, until take or share moves it.
+New names that match a line of .kvfsignore stay on their machine. The syntax
+is that of .gitignore. Saving a file never changes whether it is shared; take
+and share do.
 A .stignore, in the syntax of Syncthing, keeps more on this machine alone.
 
 Exit codes: 0 success, 1 failure, 2 list found errors in an ignore list.)";

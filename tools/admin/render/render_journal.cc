@@ -63,9 +63,9 @@ std::string JournalText(const admin::JournalStatus& journal) {
   if (journal.has_converted_percent()) {
     text += "  this node is " + ConversionText(journal) + "\n";
   } else if (journal.mode() == "catching-up") {
-    text += "  this node is catching up, so its mount waits for a majority\n";
+    text += "  this node is catching up, so other nodes serve its mount\n";
   } else if (journal.mode() == "remote") {
-    text += "  this node does not store all data, so its mount waits for a majority\n";
+    text += "  this node does not store all data, so other nodes serve its mount\n";
   }
   for (const admin::JournalPeer& peer : journal.peers()) {
     text += "  " + PeerLagText(peer) + "\n";
