@@ -143,6 +143,9 @@ into a new store, mounts that, and gets the rest from the other machines.
 Machine-local files stay; the history of shared files begins anew. The old
 store is kept in the subdirectory `damaged` of the data directory.
 
+--local copies the readable machine-local files into a new store, and needs no
+other machine. Their history begins anew, and `local.damaged` is the old store.
+
 Exit codes: 0 success, 1 failure.)";
 
 constexpr char kLeaveFooter[] = R"(Example:
@@ -460,6 +463,7 @@ CLI::App* AddRebuildCommand(CLI::App* app, RebuildFlags* flags) {
   rebuild->add_option("-o", flags->option_lists, "Mount options; see `kvfs mount --help`")
       ->allow_extra_args(false)
       ->type_name("OPTION,...");
+  rebuild->add_flag("--local", flags->local, "Rebuild the store of the machine-local files instead");
   return AddOnMountpoint(rebuild, kRebuildFooter, &flags->mountpoint);
 }
 

@@ -52,8 +52,8 @@ const char* AdviceFor(const env::JobState& job) {
            "doc/guides/lost-machines.md.";
   }
   if (job.name == node::kLocalDamageJob.name) {
-    return "Check that machine's disk. Copy out the readable ones, unmount, and move the directory "
-           "`local` out of the data directory. A backup has the others.";
+    return "Check that machine's disk. `kvfs rebuild --local FOLDER` there keeps the readable "
+           "ones. A backup has the others.";
   }
   if (job.name == node::kStoreDamageJob.name || job.name == journal::kSendJob.name) {
     return "Check that machine's disk. If the folder syncs with others, run `kvfs rebuild FOLDER` "

@@ -1,6 +1,8 @@
 #include "tools/mount/rebuild_command.h"
 
+#include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/node/node.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
@@ -9,10 +11,12 @@
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/damaged_store.h"
+#include "tools/mount/daemon/own_node.h"
 #include "tools/mount/folder/folder_swap.h"
 #include "tools/mount/folder/store_rescue.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/join_command.h"
+#include "tools/mount/local_rebuild.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/settings.h"
 #include "tools/mount/options/store_places.h"
@@ -37,6 +41,51 @@ Result<std::string> StoreToRebuild(const RebuildFlags& flags, const std::string&
   return *store;
 }
 
+// Unmounts the folder for `work`. If that fails, it has changed nothing, and the folder is mounted
+// again if it was.
+Status WhileUnmounted(const MountPlaces& places, const std::vector<std::string>& words,
+                      const std::function<Status()>& work) {
+  const bool was_mounted = IsMounted(places.mountpoint);
+  if (was_mounted) {
+    KVFS_RETURN_IF_ERROR(Umount(places.mountpoint, {.is_remount = true}));
+  }
+  Status status = work();
+  if (status.ok()) {
+    return status;
+  }
+  const Status again = was_mounted ? RunMountCommand(places, words) : Status::Ok();
+  return {status.code(),
+          status.message() + "\nThe store is unchanged" +
+              (again.ok() ? "." : ", but could not be mounted again: " + again.message())};
+}
+
+Status MountNewStore(const MountPlaces& places, const std::vector<std::string>& words) {
+  const Status mounted = RunMountCommand(places, words);
+  return mounted.ok()
+             ? mounted
+             : Status::IoError(mounted.message() + "\nThe new store is in place. Fix the cause, " +
+                               "then run `kvfs mount " + places.mountpoint + "`.");
+}
+
+Status RebuildLocal(const MountPlaces& places, const MountOptions& options) {
+  if (!PathExists(LocalStoreIn(places.data_directory))) {
+    return Status::NotFound(places.mountpoint + " has no machine-local files; omit --local");
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto key, LoadEncryptionKey(options.encryption));
+  MountOptions settled = options;  // for the map of user ids
+  KVFS_RETURN_IF_ERROR(ApplySettings(places.data_directory, &settled));
+  KVFS_RETURN_IF_ERROR(WhileUnmounted(places, options.words, [&] {
+    const auto lines = ReplaceLocalStore(places.data_directory, key, StoredOwner(settled));
+    for (const std::string& line : lines.ok() ? *lines : std::vector<std::string>()) {
+      PrintLine(line);
+    }
+    return lines.status();
+  }));
+  KVFS_RETURN_IF_ERROR(MountNewStore(places, options.words));
+  PrintLine(places.mountpoint + " is mounted with a new store for its machine-local files");
+  return Status::Ok();
+}
+
 class Rebuilding {
  public:
   Rebuilding(MountPlaces places, MountOptions options)
@@ -44,12 +93,16 @@ class Rebuilding {
 
   // Leaves the new store in place, and unmounted.
   Status ReplaceStore() {
-    if (!PathExists(Complete())) {
+    // Until the old store begins to move, it may have been mounted and changed since a killed run.
+    const bool is_moving = PathExists(Complete()) && PathExists(data() + "/" + kDamagedName);
+    if (!is_moving) {
+      const std::vector<std::string> words = options_.words;
       KVFS_RETURN_IF_ERROR(Check());
-      if (IsMounted(places_.mountpoint)) {
-        KVFS_RETURN_IF_ERROR(Umount(places_.mountpoint, {.is_remount = true}));
-      }
-      KVFS_RETURN_IF_ERROR(BuildStore());
+      KVFS_RETURN_IF_ERROR(WhileUnmounted(places_, words, [this] {
+        const Status built = BuildStore();
+        const Status removed = RemoveTree(Partial());  // it may have filled the disk
+        return built.ok() ? removed : built;
+      }));
     }
     return MoveIntoPlace();
   }
@@ -71,6 +124,7 @@ class Rebuilding {
     }
     peers_ = std::move(*saved);
     KVFS_RETURN_IF_ERROR(RemoveTree(Partial()));
+    KVFS_RETURN_IF_ERROR(RemoveTree(Complete()));
     KVFS_RETURN_IF_ERROR(CheckRoomForRebuild(data(), files()));
     KVFS_ASSIGN_OR_RETURN(options_.encryption_key, LoadEncryptionKey(options_.encryption));
     KVFS_ASSIGN_OR_RETURN(security_, LoadSecurity(options_.key_file, options_.allow_file,
@@ -89,10 +143,31 @@ class Rebuilding {
     seeds.peers = peers_.others;
     seeds.cluster = options_.cluster;
     seeds.cluster_uid = peers_.uid;
-    const auto connection = ClusterConnection::Connect(std::move(seeds), env_.env());
+    auto connection = ClusterConnection::Connect(std::move(seeds), env_.env());
     const Status told =
         connection.ok() ? AskForCluster(connection->get()).status() : connection.status();
+    if (told.ok()) {
+      other_ = std::move(*connection);
+    }
     return told.Annotate("nothing was changed; switch another machine on, and try again");
+  }
+
+  // A machine that fails to answer is not asked again, since keeping a chunk is always safe.
+  bool OtherHas(const replication::ChunkId& id) {
+    constexpr int64_t kChunkInfoMicros = 10'000'000;
+    if (other_ == nullptr) {
+      return false;
+    }
+    replication::pb::ReadChunkRequest request;
+    request.set_id(Bytes(AsBytes(id)));
+    const auto info =
+        journal::ParseMessage<replication::pb::ChunkInfoReply>(env::posix::BlockingWait(
+            other_->peers()->Call(other_->found().begin()->first, replication::Method::kChunkInfo,
+                                  request.SerializeAsString(), kChunkInfoMicros)));
+    if (!info.ok()) {
+      other_.reset();
+    }
+    return info.ok() && info->present();
   }
 
   // Only the damaged store knew the machines that have joined after this one.
@@ -111,11 +186,8 @@ class Rebuilding {
     node::NodeOptions store;
     store.holder = "kvfs rebuild";
     store.encryption_key = options_.encryption_key;
-    KVFS_ASSIGN_OR_RETURN(const std::string obstacle,
-                          RescueStore(node::EngineOptions(store), env_.env(), data(), Partial()));
-    if (!obstacle.empty()) {
-      PrintError("kvfs rebuild", "unsent changes cannot be read from the old store: " + obstacle);
-    }
+    KVFS_RETURN_IF_ERROR(RescueStore(node::EngineOptions(store), env_.env(), data(), Partial(),
+                                     std::bind_front(&Rebuilding::OtherHas, this)));
     // A sealed key opens only beside the store that it was sealed with.
     const std::string key_file = Partial() + "/" + kMachineKeyName;
     KVFS_RETURN_IF_ERROR(WriteKeyFile(key_file, *security_.keys));
@@ -147,8 +219,9 @@ class Rebuilding {
   MountOptions options_;
   env::posix::PosixEnv env_{2};
   SavedPeers peers_;
-  Security security_;  // of the settings
-  Security known_;     // the nodes that the store has listed last
+  Security security_;                         // of the settings
+  Security known_;                            // the nodes that the store has listed last
+  std::unique_ptr<ClusterConnection> other_;  // to the machine that has answered
 };
 
 }  // namespace
@@ -162,18 +235,19 @@ Status Rebuild(const RebuildFlags& flags) {
     KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options));
   }
   KVFS_RETURN_IF_ERROR(AnchorPaths(&options.words));
-  KVFS_RETURN_IF_ERROR(Rebuilding(places, options).ReplaceStore());
-  if (const Status mounted = RunMountCommand(places, options.words); !mounted.ok()) {
-    return Status::IoError(mounted.message() + "\nThe new store is in place. Fix the cause, then " +
-                           "run `kvfs mount " + places.mountpoint + "`.");
+  if (flags.local) {
+    return RebuildLocal(places, options);
   }
+  KVFS_RETURN_IF_ERROR(Rebuilding(places, options).ReplaceStore());
+  KVFS_RETURN_IF_ERROR(MountNewStore(places, options.words));
   ops::AdminRequest request;
   request.mutable_report();
   KVFS_ASSIGN_OR_RETURN(const auto own, Ask(places.data_directory, request));
   const bool is_copied = AwaitFirstCopy(places.data_directory, own.report().node().node_id());
   PrintLine(places.mountpoint + " is mounted on a new store" +
             (is_copied ? "" : "; the copying goes on in the background"));
-  PrintLine("it keeps the machine-local files; what no other machine had may be lost");
+  PrintLine(
+      "it keeps the machine-local files; what was unreadable and on no other machine is lost");
   PrintLine("keep " + places.data_directory + "/" + kDamagedName +
             " until `kvfs sync` succeeds, `kvfs missing` lists no file, and you have checked your "
             "latest work");

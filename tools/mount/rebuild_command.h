@@ -13,9 +13,11 @@ struct RebuildFlags {
   std::string mountpoint;
   std::string data;                       // may be empty
   std::vector<std::string> option_lists;  // as for `kvfs mount -o`
+  bool local = false;                     // only the machine-local store
 };
 
-// Changes nothing unless another machine answers. After a kill, the same command goes on.
+// Changes nothing unless it gets as far as a complete new store, for which another machine must
+// answer unless `local` is set. After a kill, the same command goes on.
 Status Rebuild(const RebuildFlags& flags);
 
 }  // namespace kvfs::tools

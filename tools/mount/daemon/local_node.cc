@@ -13,10 +13,10 @@ Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
     if (!opened.ok()) {
       Status error =
           opened.status().Annotate("cannot open the machine-local files in " + directory_);
-      if (error.code() == Code::kCorruption) {  // no rebuild can help, as no other machine has them
+      if (error.code() == Code::kCorruption) {  // that code would blame the shared store
         error = Status::IoError(error.message() +
-                                "; check the disk, move that directory away, and mount again. The "
-                                "shared files stay; restore the local ones from a backup");
+                                "; check the disk, and run `kvfs rebuild --local FOLDER`, which "
+                                "keeps the readable ones");
       }
       spdlog::error("{}", error.message());
       co_return error;

@@ -1,0 +1,29 @@
+// Reads what is left in a store whose files are damaged. Nothing here changes the store, and
+// `options` need not be read-only.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "kvcore/engine/util/options.h"
+#include "kvcore/env/env.h"
+
+namespace kvfs::tools {
+
+// An error ends the walk.
+using ValueVisitor = std::function<Status(ByteView key, ByteView value)>;
+
+// Visits the readable keys in order. Damage may uncover values that were replaced or deleted.
+// Returns why the store does not open, or "".
+Result<std::string> ForEachReadableKey(engine::Options options, env::Env env,
+                                       const std::string& directory, const ValueVisitor& visit);
+
+// Returns whether ForEachReadableKey() would miss any key.
+Result<bool> HasLostKeys(engine::Options options, env::Env env, const std::string& directory);
+
+// Visits every readable value in the tables, logs and blob files, also replaced and deleted ones,
+// in no order. It needs no manifest. A blob does not know its key, so that is empty.
+Status ForEachStoredValue(const engine::Options& options, env::Env env,
+                          const std::string& directory, const ValueVisitor& visit);
+
+}  // namespace kvfs::tools
