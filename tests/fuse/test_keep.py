@@ -168,5 +168,30 @@ class Keep(harness.MountedTest):
             self.assertIn(words, refused.stdout)
 
 
+@unittest.skipIf(harness.LOCAL, "nothing to test without kvfs")
+class KilledClone(harness.MountedTest):
+    def written(self):
+        stats = json.loads(admin("engine", "stats", "--json", "--data", self.mount.data).stdout)
+        return stats["user_bytes_written"]
+
+    def test_next_mount_removes_the_partial_tree_and_no_other(self):
+        os.makedirs(self.path("tree", "0"))
+        os.mkdir(self.path(".kvfs-copy-1"))
+        for number in range(1, 14):  # each doubles the tree
+            before = self.written()
+            kvfs("clone", self.path("tree"), self.path("half"))
+            size = self.written() - before
+            os.rename(self.path("half"), self.path("tree", str(number)))
+        before = self.written()
+        with subprocess.Popen([binary("kvfs"), "clone", self.path("tree"), self.path("copy")],
+                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as clone:
+            while clone.poll() is None and self.written() < before + size / 8:
+                pass
+            self.mount.crash()
+        # On a busy machine the clone may have ended before the kill.
+        harness.wait_for("the removal",
+                         lambda: set(os.listdir(self.dir)) - {"copy"} == {".kvfs-copy-1", "tree"}, 60)
+
+
 if __name__ == "__main__":
     harness.main()

@@ -7,6 +7,7 @@
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/names.h"
 #include "fs/meta/model/posix.h"
+#include "fs/vfs/tree/unfinished_name.h"
 
 namespace kvfs::fs {
 namespace {
@@ -106,7 +107,7 @@ Task<Errno> TreeCloner::CloneTree(LoadedInode source, InodeRef directory, Bytes 
   }
   Bytes present_name = options_.is_name_temporary
                            ? name
-                           : Bytes(kUnfinishedCopyPrefix) + std::to_string(env_.random->Next());
+                           : UnfinishedCopyStem(name) + std::to_string(env_.random->Next());
   auto made = co_await CloneDirectory(source, directory.ino, present_name, /*is_top=*/true);
   if (!made.ok()) {
     co_return made.error();

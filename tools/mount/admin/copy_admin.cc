@@ -1,7 +1,10 @@
 #include "tools/mount/admin/copy_admin.h"
 
+#include <spdlog/spdlog.h>
+
 #include <utility>
 
+#include "tools/common/os/durable_files.h"
 #include "tools/mount/admin/filesystem_admin.h"
 
 namespace kvfs::tools {
@@ -65,7 +68,14 @@ Task<AdminResponse> CopyAdmin::Handle(ops::AdminRequest request) {
 }
 
 Task<AdminResponse> CopyAdmin::Clone(admin::CloneRequest request) {
+  const Result<std::string> marker = co_await unfinished_.Mark(request.from(), request.to());
+  if (!marker.ok()) {
+    co_return ops::ErrorResponse(marker.status());
+  }
   const auto copied = co_await copies_.Clone(request.from(), request.to());
+  if (const Status removed = marker->empty() ? Status::Ok() : RemoveFile(*marker); !removed.ok()) {
+    spdlog::warn("{}; the next mount removes it", removed.message());
+  }
   if (!copied.ok()) {
     co_return ops::ErrorResponse(Explained(copied.error(), request.from(), request.to()));
   }

@@ -4,26 +4,31 @@
 
 #include "fs/vfs/admin/tree_copies.h"
 #include "kvcore/ops/admin_service.h"
+#include "tools/mount/admin/unfinished_clones.h"
 
 namespace kvfs::tools {
 
 class CopyAdmin final : public ops::AdminHandler {
  public:
-  // As TreeCopies.
-  CopyAdmin(client::Client* client, env::Env env, fs::Vfs* vfs, const fs::VfsOptions& options)
-      : copies_(client, env, vfs, options) {}
+  // As UnfinishedClones.
+  CopyAdmin(client::Client* client, env::Env env, fs::Vfs* vfs, const fs::VfsOptions& options,
+            std::string data_directory)
+      : copies_(client, env, vfs, options),
+        unfinished_(client, env, vfs, options, std::move(data_directory)) {}
 
   void RegisterWith(ops::AdminService* service);
   Task<ops::AdminResponse> Handle(ops::AdminRequest request) override;
   // Ends the copy that is being made.
   void Cancel() { copies_.Cancel(); }
   fs::TreeCopies* copies() { return &copies_; }
+  UnfinishedClones* unfinished() { return &unfinished_; }
 
  private:
   Task<ops::AdminResponse> Clone(admin::CloneRequest request);
   Task<ops::AdminResponse> Snapshots(admin::SnapshotsRequest request);
 
   fs::TreeCopies copies_;
+  UnfinishedClones unfinished_;
 };
 
 }  // namespace kvfs::tools

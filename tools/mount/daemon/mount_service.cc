@@ -521,6 +521,16 @@ class MountServiceImpl final : public MountService {
     }
   }
 
+  void RemoveUnfinishedClones() {
+    if (options_.read_only) {
+      return;
+    }
+    const Status removed = BlockingWait(copy_admin_->unfinished()->RemoveLeftovers());
+    if (!removed.ok()) {
+      spdlog::warn("{}; the next mount tries again", removed.message());
+    }
+  }
+
   Status StartMount() {
     KVFS_RETURN_IF_ERROR(WatchSignals());
     fs::FuseOptions fuse = BaseFuseOptions();
@@ -571,7 +581,9 @@ class MountServiceImpl final : public MountService {
                               options_.fuse.ids);
     filesystem_admin_->set_local_paths(local_paths_);
     filesystem_admin_->RegisterWith(&admin_);
-    copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_));
+    copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_),
+                        places_.data_directory);
+    RemoveUnfinishedClones();
     copy_admin_->RegisterWith(&admin_);
     fs::LocalHistory* const local_history =
         local_paths_ != nullptr ? local_paths_->history() : nullptr;
