@@ -100,7 +100,8 @@ class SeveralFolders(Folders):
 
     def test_identity_that_several_members_share_removes_nobody(self):
         first, second = self.share("first", OWN, "laptop"), self.share("second", OWN, "clone")
-        self.run_on(1, "kvfs", "remove", "--force", "--all", "laptop", first)
+        said = self.run_on(1, "kvfs", "remove", "--force", "--all", "laptop", first)
+        self.assertRegex(said, f"{second} has .* may be another machine.*kvfs remove --force clone {second}")
         self.assertTrue(self.has(second, "clone"))
 
     def test_bare_commands_print_one_object_for_all_folders(self):

@@ -41,8 +41,9 @@ bool IsTelling(uint64_t machine, const admin::KeysResponse& keys) {
   return machine != 0 && std::ranges::count(keys.keys(), machine, &admin::Key::machine) <= 1;
 }
 
+// `is_telling`: the identity of `lost` is so in the folder from which it was removed.
 void AddSightings(const std::string& folder, const FolderKeys& members, const admin::Key& lost,
-                  std::vector<Sighting>* sightings) {
+                  bool is_telling, std::vector<Sighting>* sightings) {
   for (const admin::Key& key : members.keys.keys()) {
     if (key.node_id() == 0 || key.node_id() == members.own_node) {
       continue;
@@ -51,9 +52,10 @@ void AddSightings(const std::string& folder, const FolderKeys& members, const ad
     // Another identity is no proof either: a new host name reaches each folder at its next mount.
     const bool has_name = !lost.name().empty() && key.name() == lost.name();
     if (has_identity || has_name) {
-      sightings->push_back({.folder = folder,
-                            .key = key,
-                            .is_same = has_identity && IsTelling(key.machine(), members.keys)});
+      sightings->push_back(
+          {.folder = folder,
+           .key = key,
+           .is_same = has_identity && is_telling && IsTelling(key.machine(), members.keys)});
     }
   }
 }
@@ -69,7 +71,7 @@ class OtherFolders {
  public:
   OtherFolders(bool is_json, bool force, bool all) : is_json_(is_json), force_(force), all_(all) {}
 
-  void Visit(const admin::Key& lost, const std::string& own_store) {
+  void Visit(const admin::Key& lost, bool is_telling, const std::string& own_store) {
     std::vector<Sighting> sightings;
     for (const std::string& folder : OwnMountPoints()) {
       const Result<std::string> store = StoreOfFile(folder);
@@ -78,7 +80,7 @@ class OtherFolders {
       }
       const Result<FolderKeys> members = store.ok() ? AskForKeys(*store) : store.status();
       if (members.ok()) {
-        AddSightings(folder, *members, lost, &sightings);
+        AddSightings(folder, *members, lost, is_telling, &sightings);
       } else {
         Fail(folder + " was not checked for the machine: " + members.status().message());
       }
@@ -171,7 +173,8 @@ Result<int> RemoveEverywhere(const AdminFlags& flags, const RemoveFlags& remove,
   const Result<FolderKeys> before = AskForKeys(store);  // the removal reports a failure better
   const admin::KeysResponse keys = before.ok() ? before->keys : admin::KeysResponse();
   const std::optional<admin::Key> member = KeyCalled(keys.keys(), remove.machine);
-  std::optional<admin::Key> lost = member ? member : KeyCalled(keys.removed(), remove.machine);
+  const std::optional<admin::Key> lost =
+      member ? member : KeyCalled(keys.removed(), remove.machine);
   nlohmann::json report;
   {
     JsonCollector collector;
@@ -194,10 +197,7 @@ Result<int> RemoveEverywhere(const AdminFlags& flags, const RemoveFlags& remove,
     const auto sharers = std::ranges::count_if(keys.keys(), [&lost](const admin::Key& key) {
       return key.machine() == lost->machine() && key.node_id() != lost->node_id();
     });
-    if (sharers > 0) {  // as in IsTelling()
-      lost->clear_machine();
-    }
-    others.Visit(*lost, store);
+    others.Visit(*lost, /*is_telling=*/sharers == 0, store);
   }
   if (flags.json) {
     report["other_folders"] = others.report();
