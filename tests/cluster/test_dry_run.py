@@ -3,6 +3,7 @@
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 from folders import Folders
+from joined_machines import eventually
 from real_programs import PROGRAMS
 
 
@@ -39,6 +40,34 @@ class DryRun(Folders):
         self.assertRegex(said, r"verified 5 files \(.*\); 42 already there")
         self.assertIn("kept both versions of 2 files", said)
         self.assertIn("brought back " + brought_back, said)
+
+    def test_join_obeys_the_shared_list(self):
+        self.shell(1, f"echo 1 > old.key; cp old.key '{self.folders[2]}'")
+        self.kvfs(1, "adopt")
+        token = self.token()
+        self.shell(2, "mkdir build; echo 2 > build/out; echo 3 > new.key; echo 4 > new")
+        # A short list lies beside its inode, a long one in a chunk.
+        for script in ("printf '*.key\\nbuild/\\n' > .kvfsignore", "seq -f '# %g' 2000 >> .kvfsignore"):
+            self.shell(1, script)
+            said = self.kvfs(2, "join", "--adopt", "--dry-run", token)
+            self.assertRegex(said, r"would keep on this machine:\n  build\n  new.key\n"
+                                   r"would send 1 file \(.*\); 1 already there")
+        self.kvfs(2, "join", "--adopt", token)
+        eventually(lambda: self.kvfs(2, "sync"))
+        self.assertEqual(self.shell(1, "ls -d new* *.key; test ! -e build"), "new\nold.key\n")
+
+    def test_interrupted_run_is_previewed_with_its_encryption_key(self):
+        keys = [self.base / name for name in ("right", "wrong")]
+        self.assertIn("would refuse", self.kvfs(1, "adopt", "-n", "--encryption-key", keys[0], code=1))
+        for key in keys:
+            self.run_on(1, "kvfs-admin", "keygen", "--encryption", key)
+        right, wrong = (f"--encryption-key={key}" for key in keys)
+        expected = self.kill_while_copying(1, "adopt", ".My files.kvfs-adopt", right)
+        for words in ((), (wrong,)):
+            self.assertIn("would refuse", self.kvfs(1, "adopt", "-n", *words, code=1))
+        self.assertRegex(self.kvfs(1, "adopt", "-n", right),
+                         r"(?s)would go on with the store.*would encrypt.*would import 3047 files")
+        self.assertEqual(self.describe(1), expected)
 
     def test_database_is_one_conflict(self):
         self.shell(1, PROGRAMS + f"crash a.db; level db one; cp -r a.db* db '{self.folders[2]}'")

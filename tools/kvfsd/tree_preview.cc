@@ -4,10 +4,13 @@
 
 #include <map>
 
+#include "fs/chunk/content.h"
+#include "fs/chunk/patch.h"
 #include "fs/meta/model/conflict.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/moments/moments.pb.h"
+#include "fs/vfs/local/ignore_list.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/proto/admin.pb.h"
@@ -32,6 +35,9 @@ class Previewer {
       co_return Status::InvalidArgument("the inviting machine has over 900,000 files to compare");
     }
     admin::TreePreview preview;
+    if (ignore_list_.has_value()) {
+      preview.set_ignore_list(*ignore_list_);
+    }
     for (const auto& [path, mark] : marks_) {
       preview.add_paths(path);
       preview.add_contents(mark);
@@ -65,6 +71,40 @@ class Previewer {
     return PreviewOfContent(fs::ContentDigest(record, bytes.value_or(Bytes())));
   }
 
+  // A list is at most one chunk long, so it needs no reader of content trees.
+  Result<Bytes> ReadList(const fs::pb::Dentry& entry) const {
+    const fs::Geometry geometry;
+    const Bytes pk = fs::keys::DirectoryPk(entry.home());
+    KVFS_ASSIGN_OR_RETURN(const auto item, tree().Get(pk, fs::keys::Inode(entry.ino())));
+    KVFS_ASSIGN_OR_RETURN(const fs::pb::Inode record,
+                          fs::DecodeInode(item.has_value() ? item->value() : Bytes()));
+    KVFS_ASSIGN_OR_RETURN(const fs::Content content, fs::ParseContent(record, geometry));
+    if (!S_ISREG(record.mode()) || content.size > fs::kMaxIgnoreFileBytes || content.overlay != 0 ||
+        content.tree.depth != 0) {
+      return Status::InvalidArgument("it is no plain, small file");
+    }
+    KVFS_ASSIGN_OR_RETURN(const auto stored, tree().Get(pk, fs::keys::Inline(entry.ino())));
+    const Bytes small =
+        stored.has_value() ? fs::InlineBytesOf(record, *stored).value_or(Bytes()) : Bytes();
+    if (!content.chunked) {
+      return small.substr(0, content.size);
+    }
+    Bytes text;
+    if (!content.tree.list.empty() && content.tree.list.front() != fs::kHole) {
+      const Bytes key = replication::ChunkDataKey(content.tree.list.front());
+      KVFS_ASSIGN_OR_RETURN(text, shared_->journal->store()->Get(key));
+    }
+    text.resize(content.size);
+    if (content.patch != 0) {
+      KVFS_ASSIGN_OR_RETURN(const auto runs,
+                            fs::ParsePatch(small, content.size, geometry.chunk_bytes));
+      for (const fs::PatchRun& run : runs) {
+        text.replace(run.offset, run.bytes.size(), run.bytes);
+      }
+    }
+    return text;
+  }
+
   Status ListPage() {
     constexpr uint32_t kEntriesPerPage = 256;
     const Directory directory = std::move(open_.back());
@@ -87,6 +127,10 @@ class Previewer {
         open_.push_back({.ino = entry.ino(), .path = std::move(path)});
       } else {
         KVFS_ASSIGN_OR_RETURN(mark, MarkOf(entry));
+      }
+      if (directory.ino == fs::kRootIno && key->name == fs::kIgnoreFileName) {
+        const Result<Bytes> list = ReadList(entry);  // the asker reports a failure
+        ignore_list_ = list.ok() ? std::optional(*list) : std::nullopt;
       }
     }
     return Status::Ok();
@@ -112,7 +156,8 @@ class Previewer {
   const journal::Shared* const shared_;
   const Bytes code_;
   std::vector<Directory> open_;
-  std::map<uint64_t, uint64_t> marks_;  // by path; their order tells nothing of the tree
+  std::optional<Bytes> ignore_list_ = Bytes();  // as in admin::TreePreview
+  std::map<uint64_t, uint64_t> marks_;          // by path; their order tells nothing of the tree
 };
 
 }  // namespace

@@ -4,11 +4,14 @@
 
 #include <chrono>
 #include <filesystem>
+#include <format>
 #include <sstream>
 
 #include "fs/vfs/local/ignore_list.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
+#include "kvcore/engine/db/store_key.h"
+#include "kvcore/env/posix/posix_env.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/printable.h"
@@ -44,18 +47,26 @@ bool IsEmptyOrAbsent(const std::string& directory) {
   return !PathExists(directory) || std::filesystem::is_empty(directory, error);
 }
 
+Result<mode_t> PermissionsOf(const std::string& path) {
+  struct stat attr{};
+  if (stat(path.c_str(), &attr) != 0) {
+    return ErrnoStatus("cannot access " + path, errno);
+  }
+  return attr.st_mode & ACCESSPERMS;
+}
+
 class Adoption {
  public:
   explicit Adoption(JoinFlags flags) : flags_(std::move(flags)) {}
 
   Status Run() {
     KVFS_RETURN_IF_ERROR(ReadFlags());
-    if (flags_.dry_run) {
-      return DryRun();
-    }
     KVFS_ASSIGN_OR_RETURN(const auto lock, LockBeside(folder_));
     KVFS_RETURN_IF_ERROR(TakeAwayDeadMounts(staging_.mountpoint));  // of a run that was killed
     KVFS_RETURN_IF_ERROR(Locate());
+    if (flags_.dry_run) {
+      return DryRun();
+    }
     if (!is_in_place_) {
       KVFS_RETURN_IF_ERROR(UmountStaging());
       KVFS_RETURN_IF_ERROR(TakeBackMove());
@@ -151,20 +162,46 @@ class Adoption {
     return PreviewAdoption(folder_, lists_, inviter, compares_content);
   }
 
+  // The command itself learns this when it mounts.
+  Status CheckEncryptionKey() const {
+    KVFS_ASSIGN_OR_RETURN(const auto key, LoadEncryptionKey(options_.encryption));
+    env::posix::PosixFileSystem files;
+    return HasStore() ? engine::OpenCipher(&files, staging_.data_directory, key.get()).status()
+                      : Status::Ok();
+  }
+
   Status DryRun() {
-    KVFS_RETURN_IF_ERROR(Locate());
-    if (goes_on_ || is_in_place_) {
-      return Status::InvalidArgument("an interrupted run has begun to copy " + folder_ +
-                                     "; run the command without --dry-run to go on");
+    const auto refusal = [](const Status& cause) {
+      return cause.ok() ? cause : cause.Annotate("the command would refuse");
+    };
+    KVFS_RETURN_IF_ERROR(refusal(CheckEncryptionKey()));
+    if (is_in_place_ || (goes_on_ && PathExists(aside_) && PathExists(Verified()))) {
+      PrintLine("an interrupted run has copied the folder, and moved it to " + aside_);
+      PrintLine(is_in_place_ ? "would mount the copy" : "would verify the copy, and mount it");
+      PrintLine("nothing was changed");
+      return Status::Ok();
     }
     KVFS_RETURN_IF_ERROR(CheckIsPlainFolder());
     KVFS_ASSIGN_OR_RETURN(lists_, ReadFolderLists(folder_));
-    KVFS_ASSIGN_OR_RETURN(const AdoptionPreview preview, Preview(/*compares_content=*/true));
-    PrintText(AdoptionPreviewText(preview, joins()));
-    Status allowed = CheckIsReadable(preview);
-    allowed = allowed.ok() ? CheckCanMakeDirectory(staging_.data_directory) : allowed;
-    allowed = allowed.ok() ? Check() : allowed;
-    return allowed.ok() ? allowed : allowed.Annotate("the command would refuse");
+    // The token, by which the inviting machine is asked, is used up then.
+    const bool has_joined = joins() && goes_on_ && HasSettings();
+    KVFS_ASSIGN_OR_RETURN(const AdoptionPreview preview,
+                          has_joined ? PreviewAdoption(folder_, lists_, std::nullopt, false)
+                                     : Preview(/*compares_content=*/true));
+    if (goes_on_) {
+      PrintLine("would go on with the store of an interrupted run, " + staging_.data_directory +
+                ", which may have some of the files");
+    }
+    if (has_joined) {
+      PrintLine("that run has joined already, so the other machines' files are not compared");
+    }
+    if (options_.encryption.IsGiven()) {
+      PrintLine("would encrypt the store, but not the original");
+    }
+    PrintText(AdoptionPreviewText(preview, joins() && !has_joined));
+    KVFS_RETURN_IF_ERROR(refusal(CheckIsReadable(preview)));
+    KVFS_RETURN_IF_ERROR(refusal(CheckCanMakeDirectory(staging_.data_directory)));
+    return refusal(Check());
   }
 
   // The user may have worked in the original since a run was interrupted.
@@ -345,6 +382,7 @@ class Adoption {
         left_out_ += "not imported: " + Printable(aside_ + line) + "\n";
       }
     }
+    KVFS_ASSIGN_OR_RETURN(const mode_t shared_mode, PermissionsOf(staging_.mountpoint));
     // A new mount reads from the store, and not from the kernel's cache.
     KVFS_ASSIGN_OR_RETURN(const ImportTotals totals,
                           CopyAndVerify(job, Log(), bytes_, [this] { return Remount(); }));
@@ -360,7 +398,24 @@ class Adoption {
       PrintLine("only root could have kept the owner or all attributes of " +
                 Plural(totals.incomplete, "file"));
     }
-    return joins() ? SetCache() : Status::Ok();
+    if (!joins()) {
+      return Status::Ok();
+    }
+    KVFS_RETURN_IF_ERROR(ReportNarrowedMode(shared_mode));
+    return SetCache();
+  }
+
+  // A service that reads the folder as another user would otherwise fail without a hint.
+  Status ReportNarrowedMode(mode_t shared_mode) const {
+    KVFS_ASSIGN_OR_RETURN(const mode_t own_mode, PermissionsOf(folder_));
+    KVFS_ASSIGN_OR_RETURN(const mode_t mode, PermissionsOf(staging_.mountpoint));
+    if (((own_mode | shared_mode) & ~mode) != 0) {
+      PrintLine(std::format(
+          "the folder now has mode {:o} on all machines, because it had {:o} here and {:o} on the "
+          "others; `chmod` changes that",
+          mode, own_mode, shared_mode));
+    }
+    return Status::Ok();
   }
 
   // Only a local-first mount obeys an ignore list, and what is imported before stays shared.

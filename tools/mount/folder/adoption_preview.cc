@@ -83,6 +83,8 @@ class FolderWalk {
     if (inviter.has_value()) {
       code_ = inviter->code;
       const admin::TreePreview& theirs = inviter->preview;
+      their_list_ = theirs.ignore_list();
+      preview_.lacks_shared_list = !theirs.has_ignore_list();
       for (int i = 0; i < std::min(theirs.paths_size(), theirs.contents_size()); ++i) {
         theirs_[theirs.paths(i)] = theirs.contents(i);
       }
@@ -100,22 +102,47 @@ class FolderWalk {
       LeaveOut(path, "it is ignored, and you cannot read all of it");
     }
     for (const HomeSurvey::Item& item : home.items) {
-      const bool has_namesake = std::ranges::any_of(item.paths, [this](const std::string& path) {
-        return MarkAt(path).value_or(kWasDeleted) != kWasDeleted;
-      });
-      for (const std::string& path : item.paths) {
-        if (has_namesake) {
-          LeaveOut(path, "it is ignored here, but the others share that name");
-        } else if (skipped_.insert(path).second) {
-          preview_.at_home.push_back(path.substr(1));
-        }
+      if (!HasNamesake(item)) {
+        KeepHere(item);
+        continue;
       }
+      for (const std::string& path : item.paths) {
+        LeaveOut(path, "it is ignored here, but the others share that name");
+      }
+    }
+    if (!their_list_.empty()) {
+      ObeyTheirList(lists);
     }
     KVFS_RETURN_IF_ERROR(VisitEntries(""));
     return std::move(preview_);
   }
 
  private:
+  bool HasNamesake(const HomeSurvey::Item& item) const {
+    return std::ranges::any_of(item.paths, [this](const std::string& path) {
+      return MarkAt(path).value_or(kWasDeleted) != kWasDeleted;
+    });
+  }
+
+  void KeepHere(const HomeSurvey::Item& item) {
+    for (const std::string& path : item.paths) {
+      if (skipped_.insert(path).second) {
+        preview_.at_home.push_back(path.substr(1));
+      }
+    }
+  }
+
+  // The mount applies the merged list to each new name. A name that is shared already stays so.
+  void ObeyTheirList(const FolderLists& lists) {
+    fs::IgnoreRules merged;
+    merged.shared = fs::ParseIgnoreList(lists.shared_text + "\n" + their_list_);
+    for (const HomeSurvey::Item& item : SurveyHome(folder_, merged).items) {
+      if (!HasNamesake(item)) {
+        KeepHere(item);
+      }
+    }
+  }
+
   void LeaveOut(const std::string& path, const std::string& reason) {
     if (skipped_.insert(path).second) {
       preview_.not_kept.push_back(path.substr(1) + ": " + reason);
@@ -228,6 +255,7 @@ class FolderWalk {
   const std::string folder_;
   const bool compares_content_;
   std::string code_;
+  std::string their_list_;
   std::map<uint64_t, uint64_t> theirs_;  // as in admin::TreePreview
   std::set<std::string> skipped_;
   std::set<std::string> conflicted_;
@@ -271,6 +299,9 @@ std::string AdoptionPreviewText(const AdoptionPreview& preview, bool joins) {
          Section("would compare, and keep both versions if they differ", preview.undecided) +
          Section("would bring back " + DeletedFiles(preview), preview.brought_back) +
          Section("would not keep", preview.not_kept) +
+         (preview.lacks_shared_list ? "the inviting machine cannot read the shared .kvfsignore, "
+                                      "which may keep more on this machine\n"
+                                    : "") +
          (joins && preview.adds_to_list
               ? "would add this folder's lines to the .kvfsignore that all machines obey\n"
               : "") +

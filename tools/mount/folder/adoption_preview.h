@@ -28,6 +28,7 @@ struct AdoptionPreview {
   std::vector<std::string> not_kept;      // "PATH: REASON"
   std::vector<std::string> obstacles;     // the same, for what would make the copy fail
   bool adds_to_list = false;              // its .kvfsignore differs from the shared one
+  bool lacks_shared_list = false;         // so `at_home` may be incomplete
 };
 
 // Without `compares_content`, all files that both sides have are `undecided`.
