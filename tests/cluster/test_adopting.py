@@ -167,6 +167,20 @@ class Adopt(Folders):
         self.kvfs(1, "mount")
 
 
+class FirstInvitation(Folders):
+    def test_folder_with_an_ignore_list_takes_a_name_and_addresses_once(self):
+        self.shell(1, "echo '*.key' > .kvfsignore")
+        self.kvfs(1, "adopt")
+        with open(self.folders[1] / "large"):
+            self.assertIn("is in use", self.kvfs(1, "invite", "--name=early", code=1))
+        said = self.kvfs(1, "invite", "--name=desk", "--listen=0.0.0.0:7555")
+        self.assertIn("listens on port 7555 as desk", said)
+        self.assertIn("only to the first invitation", self.kvfs(1, "invite", "--name=late", code=1))
+        self.kvfs(2, "join", said.split()[-1])
+        self.assertIn("desk", self.kvfs(2, "machines"))
+        self.assertEqual(self.describe(2), self.describe(1))
+
+
 class Join(Folders):
     def setUp(self):
         super().setUp()
@@ -270,6 +284,25 @@ class Join(Folders):
         self.assertIn("second has left", self.kvfs(2, "leave"))
         self.assertTrue((self.folders[1] / "log").read_text().startswith(
             (self.folders[2] / "log").read_text()))
+
+    def test_leaver_keeps_good_files_when_the_other_copy_has_rotted(self):
+        self.join()
+        eventually(lambda: self.assertEqual(self.cache(2)["full_copies"], 2))
+        marker = (self.folders[1] / "large").read_bytes()[5_000_000:5_000_032]
+        self.kvfs(1, "umount")
+        rotten = [file for file in (self.folders[1].parent / ".My files.kvfs-data").iterdir()
+                  if file.suffix == ".blob" and marker in file.read_bytes()]
+        self.assertTrue(rotten)
+        for file in rotten:
+            file.write_bytes(file.read_bytes().replace(marker, bytes(len(marker))))
+        self.kvfs(1, "mount")
+        eventually(lambda: self.kvfs(2, "sync"))
+        self.kvfs(2, "leave")
+        self.assertEqual(self.describe(2), self.original)
+
+    def test_narrowed_mode_of_the_folder_is_announced(self):
+        self.folders[2].chmod(0o705)
+        self.assertIn("now has mode 700 on all machines, because it had 705 here and 750 on", self.join())
 
     def test_inviter_leaves_and_the_other_goes_on(self):
         self.join()

@@ -46,6 +46,20 @@ class Stores(Folders):
         self.kvfs(1, "mount")
         self.assertEqual(self.describe(1), self.original)
 
+    def test_commands_find_a_store_whose_parent_was_renamed(self):
+        self.kvfs(1, "adopt")
+        self.folders[1] = (self.base / "m1").rename(self.base / "moved") / "My files"
+        self.assertIn(str(self.folders[1]), self.kvfs(1, "status"))
+        self.kvfs(2, "join", self.token())
+        self.folders[1] = (self.base / "moved").rename(self.base / "again") / "My files"
+        self.kvfs(1, "pause")
+        self.assertTrue((self.base / "again" / ".My files.kvfs-data" / "paused").exists())
+        self.kvfs(1, "resume")
+        self.shell(1, "kvfs local list")
+        eventually(lambda: self.kvfs(1, "sync"))
+        self.kvfs(1, "leave")
+        self.assertEqual([self.describe(1), self.describe(2)], [self.original] * 2)
+
     def test_store_goes_on_writing_when_its_parent_is_renamed(self):
         self.kvfs(1, "adopt")
         self.folders[1] = (self.base / "m1").rename(self.base / "moved") / "My files"
@@ -267,7 +281,7 @@ class OtherNamespaces(Folders):
         self.folders[1] = (self.base / "m1").rename(self.base / "moved") / "My files"
         self.assertIn("was a copy", self.run_on(1, "unshare", "--mount", "kvfs", "umount", self.folders[1]))
         self.assertIn(b".kvfs-data", os.getxattr(self.folders[1], "user.kvfs.data"))  # the daemon answers
-        self.assertIn("was moved while it was in use", self.kvfs(1, "umount"))
+        self.assertEqual(self.kvfs(1, "umount"), "")
         self.kvfs(1, "mount")
         self.assertEqual(self.describe(1), self.original)
 

@@ -4,6 +4,7 @@
 
 #include <sstream>
 
+#include "kvcore/env/posix/held_directory.h"
 #include "tools/common/os/durable_files.h"
 #include "transport/beacon_socket.h"
 
@@ -29,7 +30,8 @@ transport::PathOptions PathKeeper::BusOptions(bool uses_beacons) const {
       all +=
           std::to_string(node) + " " + transport::EncodeAddresses({.addresses = addresses}) + "\n";
     }
-    if (const Status saved = ReplaceFile(file, all, 0600); !saved.ok()) {
+    const Status saved = ReplaceFile(env::posix::HeldDirectory::Follow(file), all, 0600);
+    if (!saved.ok()) {
       spdlog::warn("the other machines' addresses will not outlast a restart: {}", saved.message());
     }
   };

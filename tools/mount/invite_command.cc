@@ -14,6 +14,7 @@
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 #include "tools/mount/enable_command.h"
+#include "tools/mount/folder_keys.h"
 #include "tools/mount/options/daemon_options.h"
 #include "tools/mount/options/option_words.h"
 #include "tools/mount/options/run_record.h"
@@ -57,6 +58,16 @@ std::string PresentMountPoint(const std::string& data_directory, const RunRecord
   return found == own.end() ? daemon.mountpoint : *found;
 }
 
+// Makes the daemon mount again with the settings. Requires the lock of RequestRemount().
+Status DetachForRemount(const std::string& data_directory, RunRecord* daemon) {
+  daemon->mountpoint = PresentMountPoint(data_directory, *daemon);
+  KVFS_RETURN_IF_ERROR(SetRemountPlace(data_directory, daemon->mountpoint));
+  KVFS_RETURN_IF_ERROR(
+      Detach(daemon->mountpoint).Annotate("the first invitation has to remount the filesystem"));
+  TellDetached(*daemon);
+  return Status::Ok();
+}
+
 Status StartListening(const InviteFlags& flags, const std::string& data_directory) {
   KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
   std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
@@ -66,17 +77,11 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
   }
   KVFS_ASSIGN_OR_RETURN(Settings settings, FounderSettings(flags, data_directory));
   settings.options = SplitOptionList(options[kGivenOptions]);
-  daemon->mountpoint = PresentMountPoint(data_directory, *daemon);
   KVFS_RETURN_IF_ERROR(SaveSettings(data_directory, settings));
-  Status detached = SetRemountPlace(data_directory, daemon->mountpoint);
-  if (detached.ok()) {
-    detached = Detach(daemon->mountpoint);
-  }
-  if (!detached.ok()) {
+  if (Status detached = DetachForRemount(data_directory, &*daemon); !detached.ok()) {
     RemoveSettings(data_directory);
-    return detached.Annotate("the first invitation has to remount the filesystem");
+    return detached;
   }
-  TellDetached(*daemon);
   KVFS_ASSIGN_OR_RETURN(options, AwaitRemount(data_directory, *daemon));
   if (!options.contains("cluster")) {
     RemoveSettings(data_directory);
@@ -98,6 +103,90 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
     PrintError("kvfs invite", EnableAdvice(daemon->mountpoint));
   }
   return Status::Ok();
+}
+
+// What the options of a first invitation set.
+struct Founder {
+  node::Grant self;
+  std::string listen;
+  std::string advertise;
+
+  Status Save(const std::string& data_directory) const {
+    KVFS_RETURN_IF_ERROR(SaveNodes(data_directory, {self}));
+    KVFS_RETURN_IF_ERROR(ChangeSetting(data_directory, "listen", listen));
+    return ChangeSetting(data_directory, "advertise", advertise);
+  }
+};
+
+// Fails if another machine, or a token, knows the present name and addresses.
+Result<Founder> UnknownFounder(const std::string& data_directory) {
+  KVFS_ASSIGN_OR_RETURN(const auto saved, SavedNodes(data_directory));
+  KVFS_ASSIGN_OR_RETURN(const FolderKeys members, AskForKeys(data_directory));
+  bool is_known =
+      saved.size() != 1 || members.keys.keys_size() != 1 || members.keys.removed_size() > 0;
+  if (!is_known) {
+    ops::AdminRequest request;
+    request.mutable_tokens();
+    KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse valid, Ask(data_directory, request));
+    is_known = valid.tokens().tokens_size() > 0;
+  }
+  if (is_known) {
+    return Status::InvalidArgument(
+        "--name, --listen and --advertise apply only to the first invitation of a folder; pass "
+        "addresses to `kvfs mount` instead");
+  }
+  KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
+  return Founder{saved.front(), options["listen"], options["advertise"]};
+}
+
+Result<Founder> WithFlags(Founder founder, const InviteFlags& flags) {
+  if (!flags.name.empty()) {
+    KVFS_ASSIGN_OR_RETURN(founder.self.name, ChooseMachineName(flags.name));
+  }
+  if (!flags.listen.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAddress(flags.listen));
+    // The daemon's own port cannot be tried out.
+    if (transport::PortOf(flags.listen) != transport::PortOf(founder.listen)) {
+      KVFS_RETURN_IF_ERROR(ChooseListenAddress(flags.listen).status());
+    }
+    founder.listen = flags.listen;
+  }
+  if (!flags.advertise.empty()) {
+    KVFS_RETURN_IF_ERROR(CheckAdvertisedAddress(flags.advertise));
+    founder.advertise = flags.advertise;
+  }
+  return founder;
+}
+
+Status RemountAs(const Founder& founder, const std::string& data_directory) {
+  std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
+  if (!daemon.has_value()) {
+    return Status::Busy("the mount of " + data_directory + " is changing; try again");
+  }
+  KVFS_RETURN_IF_ERROR(founder.Save(data_directory));
+  KVFS_RETURN_IF_ERROR(DetachForRemount(data_directory, &*daemon));
+  KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AwaitRemount(data_directory, *daemon));
+  if (options["listen"] != founder.listen || options["advertise"] != founder.advertise) {
+    return Status::Unavailable(
+        "the daemon has kept its former addresses; see its mount options and its log, by default " +
+        data_directory + "/kvfs.log");
+  }
+  PrintError("kvfs invite", daemon->mountpoint + " now listens on port " +
+                                transport::PortOf(founder.listen) + " as " + founder.self.name);
+  return Status::Ok();
+}
+
+// A folder with an ignore list is local-first before its first invitation, with the default name
+// and addresses.
+Status ChangeFounder(const InviteFlags& flags, const std::string& data_directory) {
+  KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
+  KVFS_ASSIGN_OR_RETURN(const Founder before, UnknownFounder(data_directory));
+  KVFS_ASSIGN_OR_RETURN(const Founder after, WithFlags(before, flags));
+  Status status = RemountAs(after, data_directory);
+  if (!status.ok()) {
+    KVFS_RETURN_IF_ERROR(before.Save(data_directory).Annotate(status.message()));
+  }
+  return status;
 }
 
 // A token gives the whole filesystem, so the user has to name that.
@@ -162,9 +251,7 @@ Result<std::string> Invite(const InviteFlags& flags) {
   if (!options.contains("cluster")) {
     KVFS_RETURN_IF_ERROR(StartListening(flags, data_directory));
   } else if (!flags.name.empty() || !flags.listen.empty() || !flags.advertise.empty()) {
-    return Status::InvalidArgument(
-        "--name, --listen and --advertise apply only to the first invitation of a standalone "
-        "mount; pass addresses to `kvfs mount` instead");
+    KVFS_RETURN_IF_ERROR(ChangeFounder(flags, data_directory));
   }
   ops::AdminRequest request;
   request.mutable_invite()->set_lifetime_seconds(flags.lifetime_seconds);

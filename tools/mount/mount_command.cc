@@ -1,5 +1,6 @@
 #include "tools/mount/mount_command.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <spdlog/spdlog.h>
 #include <sys/prctl.h>
@@ -10,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "kvcore/env/posix/held_directory.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
@@ -72,43 +74,73 @@ Status SettleOptions(const MountPlaces& places, MountOptions* options) {
                                  : CheckNodeServiceOptions(OwnNodeOptions(places, *options));
 }
 
-// Returns the options of a standalone mount, as `kvfs invite` may have changed them since.
-MountOptions AfterInvitation(const MountPlaces& places, const MountOptions& options) {
-  MountOptions invited = options;
-  const bool is_invited =
-      !options.is_shared() && SettleOptions(places, &invited).ok() && invited.is_shared();
-  return is_invited ? invited : options;
+// The options of a daemon, with the remembered settings as they were at its start, and without.
+struct DaemonPlan {
+  MountOptions settled;
+  MountOptions given;
+
+  // Returns them with the present settings, which `kvfs invite` may have changed.
+  MountOptions Now(const MountPlaces& places) const {
+    MountOptions options = given;
+    options.data = places.data_directory;
+    return SettleOptions(places, &options).ok() ? options : settled;
+  }
+};
+
+// Takes over the settled paths, because the daemon has another working directory.
+DaemonPlan PlanDaemon(MountOptions given, const MountOptions& settled) {
+  if (!given.key_file.empty()) {
+    given.key_file = settled.key_file;
+  }
+  if (!given.allow_file.empty()) {
+    given.allow_file = settled.allow_file;
+  }
+  given.supervised = settled.supervised;
+  given.nonempty = settled.nonempty;
+  given.encryption_key = settled.encryption_key;
+  return {.settled = settled, .given = std::move(given)};
 }
 
-// Serves until the end, and mounts again when `kvfs invite` asks for that.
-Status RunService(std::unique_ptr<MountService> service, MountPlaces places,
-                  const MountOptions& options, const MountService::Circumstances& circumstances) {
-  for (bool is_standalone = !options.is_shared();;) {
-    Status status = service->Run();
-    if (!status.ok() || !is_standalone || !IsRemountRequested(places.data_directory)) {
+// Serves until the end, also if a directory above the data directory is renamed meanwhile.
+Status RunFollowing(std::unique_ptr<MountService> service, MountPlaces* places) {
+  const env::posix::HeldDirectory held(
+      places->data_directory,
+      env::posix::UniqueFd(open(places->data_directory.c_str(), O_PATH | O_CLOEXEC)));
+  Status status = service->Run();
+  service.reset();
+  places->data_directory = env::posix::HeldDirectory::Locate(places->data_directory);
+  return status;
+}
+
+// Mounts again when `kvfs invite` asks for that. `plan.settled` has the options of `service`.
+Status RunService(std::unique_ptr<MountService> service, MountPlaces places, DaemonPlan plan,
+                  const MountService::Circumstances& circumstances) {
+  for (;;) {
+    Status status = RunFollowing(std::move(service), &places);
+    if (!status.ok() || !IsRemountRequested(places.data_directory)) {
       return status;
     }
-    service.reset();
     if (const Result<std::string> place = TakeRemountPlace(places.data_directory); place.ok()) {
       places.mountpoint = *place;
     }
     spdlog::info("mounting again as a cluster node, for `kvfs invite`");
-    const MountOptions invited = AfterInvitation(places, options);
+    const MountOptions invited = plan.Now(places);
     auto started = MountService::Start(places, invited, circumstances);
-    is_standalone = !started.ok() || !invited.is_shared();
-    if (!started.ok()) {
+    if (started.ok()) {
+      plan.settled = invited;
+    } else {
       spdlog::error("cannot listen for other machines: {}", started.status().message());
-      started = MountService::Start(places, options, circumstances);
+      started = MountService::Start(places, plan.settled, circumstances);
     }
     KVFS_ASSIGN_OR_RETURN(service, std::move(started));
   }
 }
 
-Status ServeInForeground(const MountPlaces& places, const MountOptions& options) {
+Status ServeInForeground(const MountPlaces& places, const DaemonPlan& plan) {
   PrepareProcess();
-  LogToStderr(options.log_format);
-  KVFS_ASSIGN_OR_RETURN(auto service, MountService::Start(places, options, {}));
-  return RunService(std::move(service), places, options, {});
+  LogToStderr(plan.settled.log_format);
+  KVFS_ASSIGN_OR_RETURN(auto service, MountService::Start(places, plan.settled, {}));
+  return RunService(std::move(service), places, plan, {});
 }
 
 Result<std::unique_ptr<MountService>> StartService(const MountPlaces& places,
@@ -120,10 +152,11 @@ Result<std::unique_ptr<MountService>> StartService(const MountPlaces& places,
                              MountService::Circumstances{.log_to_file = true, .again = again});
 }
 
-int ServeInBackground(const MountPlaces& places, const MountOptions& given, const std::string& log,
+int ServeInBackground(const MountPlaces& places, DaemonPlan plan, const std::string& log,
                       ReadyReport* report, bool again) {
   PrepareProcess();
-  const MountOptions options = AfterInvitation(places, given);
+  plan.settled = plan.Now(places);
+  const MountOptions& options = plan.settled;
   auto service = StartService(places, options, again);
   if (!service.ok()) {
     report->Failed(service.error());
@@ -134,17 +167,18 @@ int ServeInBackground(const MountPlaces& places, const MountOptions& given, cons
     return MayHeal(service.error().code()) ? kExitFailed : kServerCannotHeal;
   }
   report->Ready();
-  const Status status = RunService(std::move(*service), places, options, {.log_to_file = true});
+  const Status status = RunService(std::move(*service), places, plan, {.log_to_file = true});
   return status.ok()                           ? kExitOk
          : status.code() == Code::kUnavailable ? kServerStartAgain
                                                : kExitFailed;
 }
 
 // Launches the daemon, and does so again for retry= seconds while its nodes do not answer.
-Status LaunchDaemon(const MountPlaces& places, const MountOptions& options) {
+Status LaunchDaemon(const MountPlaces& places, const DaemonPlan& plan) {
+  const MountOptions& options = plan.settled;
   const std::string log = places.data_directory + "/kvfs.log";
   const auto serve = [&](ReadyReport* report, bool again) {
-    return ServeInBackground(places, options, log, report, again);
+    return ServeInBackground(places, plan, log, report, again);
   };
   const auto log_line = [&](const std::string& line) {
     AppendLogLine(log, options.log_format, line);
@@ -210,6 +244,8 @@ Status Mount(const std::string& mountpoint, const MountOptions& options, MountMo
   MountOptions settled = options;
   KVFS_RETURN_IF_ERROR(SettleOptions(places, &settled));
   KVFS_RETURN_IF_ERROR(AnchorPaths(&settled.words));
+  MountOptions given = options;
+  KVFS_RETURN_IF_ERROR(AnchorPaths(&given.words));
   if (mode.replace) {
     KVFS_ASSIGN_OR_RETURN(mode.replace, IsMountedAlready(places));
   }
@@ -229,6 +265,7 @@ Status Mount(const std::string& mountpoint, const MountOptions& options, MountMo
     KVFS_RETURN_IF_ERROR(Umount(places.mountpoint, {.is_remount = true}));
     settled.nonempty = true;  // whatever lies there was hidden before
   }
+  const DaemonPlan plan = PlanDaemon(std::move(given), settled);
   const Result<std::optional<Strays>> strays = Strays::Find(places);
   WarnOfStrays(places, strays.status());
   const bool has_strays = strays.ok() && strays->has_value();
@@ -236,9 +273,9 @@ Status Mount(const std::string& mountpoint, const MountOptions& options, MountMo
     if (has_strays) {
       BringInFromChild(places, **strays);
     }
-    return ServeInForeground(places, settled);
+    return ServeInForeground(places, plan);
   }
-  KVFS_RETURN_IF_ERROR(LaunchDaemon(places, settled));
+  KVFS_RETURN_IF_ERROR(LaunchDaemon(places, plan));
   if (has_strays) {
     WarnOfStrays(places, (*strays)->BringIn());
   }

@@ -11,7 +11,6 @@
 #include <chrono>
 #include <climits>
 #include <cstdio>
-#include <filesystem>
 #include <optional>
 #include <thread>
 
@@ -109,23 +108,10 @@ std::string DaemonLog(const MountEntry& mount, const RunRecord& record) {
   return record.supervisor > 0 ? mount.source + "/kvfs.log" : "the daemon's standard error";
 }
 
-// Then the daemon can reach neither its store's directory nor its record.
-bool HasMovedWithParent(const MountEntry& mount, const RunRecord& record) {
-  return mount.mountpoint != record.mountpoint &&
-         std::filesystem::path(mount.source).parent_path() ==
-             std::filesystem::path(mount.mountpoint).parent_path();
-}
-
 // A daemon takes its record away once everything is written back.
 Status CheckCleanEnd(const MountEntry& mount, const RunRecord& before) {
   const auto after = ReadRunRecord(mount.source);
   if (after.has_value() && after->pid == before.pid && after->start_ticks == before.start_ticks) {
-    if (HasMovedWithParent(mount, before)) {
-      PrintError("kvfs umount",
-                 "the data directory was moved while it was in use, so changes that were not "
-                 "synced before may be missing; see " + DaemonLog(mount, before));
-      return Status::Ok();
-    }
     return Status::IoError(
         mount.mountpoint +
         " is unmounted, but its daemon exited before it had flushed all data; see " +
@@ -241,19 +227,11 @@ Status UmountForcibly(const MountEntry& mount, const std::optional<RunRecord>& r
   return status;
 }
 
-// The source of a mount is its data directory, unless -o fsname= replaced it. Then only the daemon
-// knows the directory, so this may wait for the daemon.
+// The source of a mount is its data directory, unless -o fsname= replaced it or the directory has
+// moved. Then only the daemon knows the directory, so this may wait for the daemon.
 std::string DataDirectoryOf(const MountEntry& mount) {
   if (ReadRunRecord(mount.source).has_value()) {
     return mount.source;
-  }
-  // A store beside its folder moves when a directory above both is renamed.
-  const std::string beside = std::filesystem::path(mount.mountpoint).parent_path() /
-                             std::filesystem::path(mount.source).filename();
-  if (const auto record = ReadRunRecord(beside);
-      record.has_value() && std::filesystem::path(record->mountpoint).parent_path() ==
-                                std::filesystem::path(mount.source).parent_path()) {
-    return beside;
   }
   std::array<char, PATH_MAX> value{};
   const ssize_t size =

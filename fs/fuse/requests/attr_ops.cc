@@ -6,6 +6,7 @@
 #include "fs/fuse/requests/fuse_server.h"
 #include "fs/fuse/requests/privileges.h"
 #include "fs/meta/model/xattr_names.h"
+#include "kvcore/env/posix/held_directory.h"
 
 namespace kvfs::fs {
 namespace {
@@ -126,7 +127,8 @@ void OnGetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, size_t size) {
   auto* server = FuseServer::Of(req);
   Request request(req, &server->in_flight());
   if (std::string_view(name) == kDataXattr) {
-    ReplyXattr(std::move(request), server->options().data_directory, size);
+    ReplyXattr(std::move(request),
+               env::posix::HeldDirectory::Locate(server->options().data_directory), size);
     return;
   }
   GetXattr(std::move(request), server, ino, name, size).Detach();

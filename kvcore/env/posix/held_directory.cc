@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <filesystem>
 #include <mutex>
 #include <vector>
 
@@ -47,6 +48,19 @@ std::string HeldDirectory::Follow(const std::string& path) {
     if ((path + "/").starts_with(held->path_ + "/") && held->HasMoved()) {
       return "/proc/self/fd/" + std::to_string(held->fd_.get()) + "/." +
              path.substr(held->path_.size());
+    }
+  }
+  return path;
+}
+
+std::string HeldDirectory::Locate(const std::string& path) {
+  const std::lock_guard lock(Held().mutex);
+  for (const HeldDirectory* const held : Held().all) {
+    if (held->path_ == path && held->HasMoved()) {
+      std::error_code error;
+      const std::filesystem::path place =
+          std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(held->fd_.get()), error);
+      return error ? path : place.string();
     }
   }
   return path;

@@ -19,6 +19,9 @@ class HeldDirectory {
 
   // Returns `path`, or what leads there now if it lies in a held directory that has moved.
   static std::string Follow(const std::string& path);
+  // Returns where the held directory that was at `path` is now, as a path that other processes can
+  // use too. Returns `path` if none has moved from there.
+  static std::string Locate(const std::string& path);
 
  private:
   bool HasMoved() const;

@@ -12,6 +12,7 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/base/protocol.h"
+#include "kvcore/env/posix/held_directory.h"
 #include "kvcore/proto/admin.pb.h"
 #include "tools/common/os/paths.h"
 
@@ -101,7 +102,9 @@ Result<Socket> ConnectInDirectory(const std::string& directory) {
   return socket_fd;
 }
 
-void RemoveSocket(const std::string& directory) { unlink((directory + "/" + kSocketName).c_str()); }
+void RemoveSocket(const std::string& directory) {
+  unlink((env::posix::HeldDirectory::Locate(directory) + "/" + kSocketName).c_str());
+}
 
 Status SendFrame(int fd, ByteView bytes) {
   Bytes frame;

@@ -2,6 +2,7 @@
 
 #include <spdlog/spdlog.h>
 #include <unistd.h>
+#include "kvcore/env/posix/held_directory.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/ops/journal_status.h"
 #include "tools/admin/connect/ask.h"
@@ -14,7 +15,9 @@
 namespace kvfs::tools {
 namespace {
 
-std::string MarkerIn(const std::string& data_directory) { return data_directory + "/paused"; }
+std::string MarkerIn(const std::string& data_directory) {
+  return env::posix::HeldDirectory::Locate(data_directory) + "/paused";
+}
 
 }  // namespace
 

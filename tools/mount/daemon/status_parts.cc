@@ -4,7 +4,9 @@
 
 #include <fstream>
 
+#include "kvcore/env/posix/held_directory.h"
 #include "tools/common/cli/version.h"
+#include "tools/common/os/mounts.h"
 
 namespace kvfs::tools {
 namespace {
@@ -14,6 +16,14 @@ uint64_t ResidentBytes() {
   uint64_t total_pages = 0, resident_pages = 0;
   in >> total_pages >> resident_pages;
   return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
+// A directory above it may have been renamed. The mount table keeps the first source.
+std::string MountPointNow(const MountPlaces& places) {
+  const std::vector<MountEntry> mounts = ReadMounts();
+  const auto moved = MountOfData(mounts, places.data_directory);
+  return MountAt(mounts, places.mountpoint).has_value() || !moved.has_value() ? places.mountpoint
+                                                                              : moved->mountpoint;
 }
 
 }  // namespace
@@ -28,11 +38,11 @@ Task<Status> StatusParts::Contribute(admin::StatusResponse* status) {
                                 .count()));
   process->set_resident_bytes(ResidentBytes());
   process->set_memory_limit_bytes(options_.memory_bytes);
-  process->set_data_directory(places_.data_directory);
+  process->set_data_directory(env::posix::HeldDirectory::Locate(places_.data_directory));
 
   const fs::Vfs::Stats stats = vfs_->GetStats();
   admin::FilesystemStatus* filesystem = status->mutable_filesystem();
-  filesystem->set_mountpoint(places_.mountpoint);
+  filesystem->set_mountpoint(MountPointNow(places_));
   for (const std::string& option : LibfuseOptions(options_, geteuid() == 0)) {
     filesystem->add_options(option);
   }

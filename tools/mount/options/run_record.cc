@@ -7,6 +7,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "kvcore/env/posix/held_directory.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 
@@ -19,7 +20,7 @@ bool RunRecord::SupervisorLives() const {
 }
 
 std::string RunRecordPath(const std::string& data_directory) {
-  return data_directory + "/kvfs.run";
+  return env::posix::HeldDirectory::Locate(data_directory) + "/kvfs.run";
 }
 
 Status WriteRunRecord(const std::string& data_directory, const RunRecord& record) {

@@ -6,6 +6,7 @@
 
 #include <filesystem>
 
+#include "kvcore/env/posix/held_directory.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
@@ -50,14 +51,18 @@ std::string OptionsText(const Settings& settings) {
   return FormatRememberedOptions(words);
 }
 
-Status WriteSettingsFiles(const std::string& directory, const Settings& settings) {
+std::string AllowListText(const std::vector<node::Grant>& nodes) {
   std::string allow;
-  for (const node::Grant& grant : settings.nodes) {
+  for (const node::Grant& grant : nodes) {
     allow += std::to_string(grant.node) + " " + KeyText(grant.key) +
              (node::IsMachineName(grant.name) ? " " + grant.name : "") + "\n";
   }
+  return allow;
+}
+
+Status WriteSettingsFiles(const std::string& directory, const Settings& settings) {
   KVFS_RETURN_IF_ERROR(WriteKeyFile(directory + kKeyFile, settings.keys));
-  KVFS_RETURN_IF_ERROR(WriteSecretFile(directory + kAllowFile, allow));
+  KVFS_RETURN_IF_ERROR(WriteSecretFile(directory + kAllowFile, AllowListText(settings.nodes)));
   // Last and atomically, because its presence says that the settings are whole.
   return ReplaceFile(directory + kOptionsFile, OptionsText(settings), 0600);
 }
@@ -148,6 +153,10 @@ Result<std::vector<node::Grant>> SavedNodes(const std::string& data_directory) {
   return security.allowed;
 }
 
+Status SaveNodes(const std::string& data_directory, const std::vector<node::Grant>& nodes) {
+  return ReplaceFile(data_directory + kAllowFile, AllowListText(nodes), 0600);
+}
+
 bool UsesSavedKeys(const std::string& data_directory, const MountOptions& options) {
   return options.allow_file == data_directory + kAllowFile;
 }
@@ -161,7 +170,7 @@ void RemoveSettings(const std::string& data_directory) {
 
 Status ChangeSetting(const std::string& data_directory, std::string_view name,
                      std::string_view value) {
-  const std::string path = data_directory + kOptionsFile;
+  const std::string path = env::posix::HeldDirectory::Locate(data_directory) + kOptionsFile;
   if (access(path.c_str(), F_OK) != 0) {
     return Status::Ok();
   }

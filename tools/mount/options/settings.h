@@ -36,6 +36,8 @@ std::string MachineName(const MountOptions& options);
 Status SaveSettings(const std::string& data_directory, const Settings& settings);
 // Returns the nodes that the settings list, or none if there are no settings.
 Result<std::vector<node::Grant>> SavedNodes(const std::string& data_directory);
+// Durably replaces them.
+Status SaveNodes(const std::string& data_directory, const std::vector<node::Grant>& nodes);
 // Returns whether the mount's list of keys is the one in the settings.
 bool UsesSavedKeys(const std::string& data_directory, const MountOptions& options);
 void RemoveSettings(const std::string& data_directory);
@@ -47,8 +49,8 @@ Status AddSeeds(const std::string& data_directory, const std::vector<NodeAddress
 // Adds the directory's settings, if it has any, to the options that the user has not given.
 Status ApplySettings(const std::string& data_directory, MountOptions* options);
 
-// While the returned lock is held, a standalone daemon that is unmounted mounts again with the
-// settings. Fails with kBusy if another process holds it.
+// While the returned lock is held, a daemon that is unmounted mounts again with the settings.
+// Fails with kBusy if another process holds it.
 Result<env::posix::UniqueFd> RequestRemount(const std::string& data_directory);
 bool IsRemountRequested(const std::string& data_directory);
 // Tells that daemon where to mount, since a directory above its mount point may have been renamed.

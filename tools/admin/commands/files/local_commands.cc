@@ -13,18 +13,21 @@
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
-#include "tools/common/os/mounts.h"
 
 namespace kvfs::tools {
 namespace {
 
 Result<MountedPath> LocateOnlyMount() {
   KVFS_ASSIGN_OR_RETURN(const std::string data, LocateStore(""));
-  const auto mount = MountOfData(ReadMounts(), data);
-  if (!mount.has_value()) {
+  // The mount table has the path that the data directory had at the start, so the daemon is asked.
+  ops::AdminRequest request;
+  request.mutable_status();
+  const auto answer = Ask(data, request);
+  if (!answer.ok() || !answer->status().has_filesystem()) {
     return Status::NotFound("no kvfs filesystem is mounted");
   }
-  return MountedPath{mount->mountpoint, mount->mountpoint, data};
+  const std::string& mountpoint = answer->status().filesystem().mountpoint();
+  return MountedPath{mountpoint, mountpoint, data};
 }
 
 Result<admin::LocalStatus> AskLocal(const MountedPath& place, admin::LocalRequest::Action action,
