@@ -20,6 +20,7 @@
 #include "tools/common/os/paths.h"
 #include "tools/import/local_files.h"
 #include "tools/kvfsd/tree_preview.h"
+#include "tools/mount/folder/folder_swap.h"
 
 namespace kvfs::tools {
 namespace {
