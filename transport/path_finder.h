@@ -1,6 +1,7 @@
-// PathFinder: looks for the nearest path to each peer (doc/design/paths.md). It collects candidate
-// addresses and tries them on spare sockets. A link moves only after the peer has proved its key
-// there, so no candidate can harm a link that works. It has a thread of its own. Thread-safe.
+// PathFinder: looks for the nearest path to each peer (doc/design/members.md). It collects
+// candidate addresses and tries them on spare sockets. A link moves only after the peer has proved
+// its key there, so no candidate can harm a link that works. It has a thread of its own.
+// Thread-safe.
 #pragma once
 
 #include <atomic>

@@ -1,5 +1,5 @@
 // Which of a peer's addresses are worth a try, and the messages that bring addresses
-// (doc/design/paths.md, doc/formats/wire.md). Pure functions.
+// (doc/design/members.md, doc/formats/wire.md). Pure functions.
 #pragma once
 
 #include <array>

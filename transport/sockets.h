@@ -1,6 +1,6 @@
 // Sockets: what a bus owns of ZeroMQ, and the threads that wait for it. Any thread sends, by itself
 // and at once; one that waits for messages carries out what it has received, so that on its way a
-// message wakes nobody but ZeroMQ's own thread and one here. doc/decisions/0082.
+// message wakes nobody but ZeroMQ's own thread and one here. doc/design/transport.md.
 //
 // ZeroMQ lets a socket go from thread to thread if there is a fence in between: each has a mutex,
 // held for one sending or receiving that never blocks. Its descriptor tells only of changes that

@@ -54,7 +54,7 @@ struct PeerAddress {
 
 using AddressesByNode = std::map<env::NodeId, std::vector<std::string>>;
 
-// The search for other paths than a peer's given addresses (doc/design/paths.md). It needs keys.
+// The search for other paths than a peer's given addresses (doc/design/members.md). It needs keys.
 struct PathOptions {
   bool is_on = false;
   bool uses_beacons = true;

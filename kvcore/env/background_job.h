@@ -1,4 +1,5 @@
-// BackgroundJob: runs the passes of one background job, never two at once (doc/design/idle.md).
+// BackgroundJob: runs the passes of one background job, never two at once
+// (doc/design/local-first.md).
 //
 // The owner supplies a pass and its schedule. This class owns the loop, the rest while the process
 // is idle, the back-off after a failure, the report on the JobBoard, and the stop. Thread-safe. The

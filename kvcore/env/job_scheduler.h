@@ -1,4 +1,4 @@
-// JobScheduler: decides when the background jobs of a process run (doc/design/idle.md).
+// JobScheduler: decides when the background jobs of a process run (doc/design/local-first.md).
 //
 // An event, such as a commit or a peer's return, makes the process *active* for a few seconds, and
 // jobs then run at their own intervals. Afterwards it is *idle*, and jobs wait for the next event.

@@ -1,4 +1,4 @@
-// What members say to each other (doc/formats/membership.md).
+// What members say to each other (doc/formats/wire.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The canonical encoding of membership messages (doc/formats/membership.md).
+// The canonical encoding of membership messages (doc/formats/wire.md).
 #include "kvcore/base/coding.h"
 #include "kvcore/membership/message.h"
 

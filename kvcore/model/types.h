@@ -157,7 +157,7 @@ struct ChunkDrop {
 // ---- commits ---------------------------------------------------------------
 
 // Chunks are stored first, then the transactions take effect together (one pk: at its primary;
-// several: by the protocol of doc/design/transactions.md), then the drops. Where every primary is
+// several: by the protocol of doc/design/replication.md), then the drops. Where every primary is
 // this process it is all one record of the log.
 struct Commit {
   Commit() = default;

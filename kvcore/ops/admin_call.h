@@ -1,7 +1,7 @@
 // A request of administration on its way over the network: from kvfs-admin to a node, and from that
 // to another. Some take minutes, and any message may be lost, so a time-out alone would be too
 // short for the one or too long for the other: the node is waited for while it shows that it is
-// there (doc/formats/admin.md).
+// there (doc/formats/wire.md).
 //
 // Any thread.
 #pragma once

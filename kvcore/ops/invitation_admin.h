@@ -1,5 +1,5 @@
 // InvitationAdmin: issues invitations to the cluster, and gives the machine that presents one a
-// node id and a place in the list of keys (doc/design/joining.md). An invitation is stored only on
+// node id and a place in the list of keys (doc/design/members.md). An invitation is stored only on
 // the node that issued it, which is why it can work only once.
 //
 // Borrows its parts. Thread-safe.

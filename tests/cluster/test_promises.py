@@ -1,5 +1,5 @@
 """The promises of doc/reference/guarantees.md's table and of the README that no other test on real mounts
-covers. doc/design/testing.md lists which test covers which promise."""
+covers."""
 
 import contextlib
 import ctypes

@@ -1,5 +1,5 @@
 // The text form of an invitation, and the key with which its holder connects
-// (doc/design/joining.md).
+// (doc/design/members.md).
 #pragma once
 
 #include <span>

@@ -1,4 +1,4 @@
-// PathKeeper: the process's part in the search for paths (doc/design/paths.md). It stores the
+// PathKeeper: the process's part in the search for paths (doc/design/members.md). It stores the
 // addresses that peers tell, runs the tunnel, and adds each peer's path to `status`. Thread-safe.
 #pragma once
 

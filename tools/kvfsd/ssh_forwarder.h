@@ -1,4 +1,4 @@
-// SshForwarder: keeps one ssh process with port forwardings running (doc/design/paths.md).
+// SshForwarder: keeps one ssh process with port forwardings running (doc/design/members.md).
 // Thread-safe.
 #pragma once
 

@@ -1,6 +1,6 @@
 // JoinKey: the key pair with which `kvfs join` asks to be admitted. It is on the disk before the
 // inviting machine sees it, so that a join that is interrupted and run again gets the same place,
-// and leaves no member behind that never comes (doc/design/joining.md).
+// and leaves no member behind that never comes (doc/design/members.md).
 #pragma once
 
 #include <functional>

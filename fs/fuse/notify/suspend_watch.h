@@ -1,4 +1,4 @@
-// SuspendWatch: logs which call has made a suspend fail (doc/design/idle.md).
+// SuspendWatch: logs which call has made a suspend fail (doc/design/local-first.md).
 //
 // The kernel cannot freeze a thread that waits for a FUSE reply, and freezes the daemon without
 // notice. The daemon can therefore only name the cause afterwards. Thread-safe.

@@ -1,5 +1,5 @@
 // Workspace: the rows and items that one record touches, decoded and changed in memory. It knows
-// how they are stored (doc/formats/facts.md), and none of the rules.
+// how they are stored (doc/formats/journal.md), and none of the rules.
 //
 // A failed read looks like a missing row, and Finish() reports it. Not thread-safe.
 #pragma once

@@ -1,4 +1,4 @@
-// Rows: what a node has saved of its items and chunk references (doc/formats/moments.md).
+// Rows: what a node has saved of its items and chunk references (doc/formats/journal.md).
 //
 // The rows of one item, or of one file's references to one chunk, have the same *subject*. A row
 // holds for the moments up to its tag that come after the subject's previous row. The moments after

@@ -1,5 +1,5 @@
 // OnDemand: the part of files on demand that knows files: pinning, evicting, and saying what is on
-// this machine (doc/design/thin-members.md). Every local-first mount has one. Thread-safe.
+// this machine (doc/design/local-first.md). Every local-first mount has one. Thread-safe.
 #pragma once
 
 #include <functional>

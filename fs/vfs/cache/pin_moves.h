@@ -1,4 +1,4 @@
-// How pins follow renames and saves (doc/design/thin-members.md). Pure functions.
+// How pins follow renames and saves (doc/design/local-first.md). Pure functions.
 #pragma once
 
 #include <vector>

@@ -1,5 +1,5 @@
 // An *echo* is a call that the daemon makes on its own mount, so that the kernel raises the call's
-// inotify events. The mount only pretends to carry it out (doc/design/file-events.md).
+// inotify events. The mount only pretends to carry it out (doc/design/coherence.md).
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-// The leases under which mounts hold locks (doc/decisions/0064-locks-with-leases.md). Pure: the
+// The leases under which mounts hold locks (doc/design/filesystem.md). Pure: the
 // caller passes the time, in microseconds of this machine's monotonic clock.
 #pragma once
 

@@ -1,6 +1,6 @@
 // LockManager: the locks that this mount holds on files for its processes, against those of other
 // mounts: items of the store that every mount reads and changes by transactions that assert what
-// they have read (doc/decisions/0064-locks-with-leases.md).
+// they have read (doc/design/filesystem.md).
 //
 // A mount renews what it holds. Whoever wants a lock that one forbids which has not been renewed
 // for as long as its holder said, by his own clock, takes it away. Clocks are never compared.

@@ -1,4 +1,4 @@
-// ClusterUid: tells apart clusters that have the same name (doc/decisions/0130-cluster-uid.md).
+// ClusterUid: tells apart clusters that have the same name (doc/design/transport.md).
 #pragma once
 
 #include <cstdint>

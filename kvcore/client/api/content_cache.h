@@ -1,5 +1,5 @@
 // ContentCache: the chunks on the disk of a thin member, which has all metadata but fetches content
-// when it is read (doc/design/thin-members.md). Thread-safe.
+// when it is read (doc/design/local-first.md). Thread-safe.
 #pragma once
 
 #include <functional>

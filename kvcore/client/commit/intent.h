@@ -1,6 +1,6 @@
 // Intent: what a commit over several partition keys leaves in each of them but the deciding one
 // until it is over: what is to be written there, and where it is decided whether that is to
-// happen (doc/design/transactions.md). An item of the pk; while it is there nobody else changes the
+// happen (doc/design/replication.md). An item of the pk; while it is there nobody else changes the
 // pk. Values and pure functions.
 #pragma once
 

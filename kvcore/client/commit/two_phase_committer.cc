@@ -14,7 +14,7 @@ namespace pb = replication::pb;
 namespace {
 
 // Every step is synced, even if the caller did not ask: the keys are on different disks, and a
-// power loss must not keep a later step and lose an earlier one (doc/decisions/0116).
+// power loss must not keep a later step and lose an earlier one (doc/design/replication.md).
 constexpr bool kSyncSteps = true;
 constexpr uint32_t kMaxIntents = 1000;
 constexpr int64_t kMergeMicros = 2'000'000;

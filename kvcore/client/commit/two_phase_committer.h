@@ -1,5 +1,5 @@
 // TwoPhaseCommitter: commits transactions on several partition keys atomically, using only
-// single-key transactions (doc/design/transactions.md).
+// single-key transactions (doc/design/replication.md).
 //
 // 1. Prepare: in every key but the first, check the preconditions and write an intent, which holds
 //    the pending writes and locks the key.

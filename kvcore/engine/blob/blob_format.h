@@ -1,4 +1,4 @@
-// The format of blob files (doc/formats/blob.md), shared by writer and reader.
+// The format of blob files (doc/formats/engine.md), shared by writer and reader.
 //
 //   file header  record*  [index  footer]
 //

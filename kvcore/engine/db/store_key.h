@@ -1,5 +1,5 @@
 // The key of an encrypted store: random, made with the store, and kept in its KEY file
-// (doc/formats/key.md), encrypted itself with the owner's key. So the owner's key can be changed
+// (doc/formats/engine.md), encrypted itself with the owner's key. So the owner's key can be changed
 // at any time, also while the store is open, and no other file has to be written again.
 #pragma once
 

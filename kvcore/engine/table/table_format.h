@@ -1,4 +1,4 @@
-// The format of table files (doc/formats/table.md), shared by builder and reader.
+// The format of table files (doc/formats/engine.md), shared by builder and reader.
 //
 //   data block*  filter block  properties block  index block  footer
 //

@@ -1,4 +1,4 @@
-// A text description of a manifest file (doc/formats/manifest.md).
+// A text description of a manifest file (doc/formats/engine.md).
 #pragma once
 
 #include <functional>

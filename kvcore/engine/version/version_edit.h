@@ -1,5 +1,5 @@
 // VersionEdit: one step from a version of the store's set of files to the next;
-// the record type of the manifest (doc/formats/manifest.md). A value.
+// the record type of the manifest (doc/formats/engine.md). A value.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // VersionSet: the current version, the accounts of the blob files, and the manifest
-// that makes their changes durable (doc/formats/manifest.md).
+// that makes their changes durable (doc/formats/engine.md).
 //
 // Owned by the Db. Apply may be called from any thread; changes go one after the
 // other. What is marked [state] is guarded by the mutex given at construction (the Db's).

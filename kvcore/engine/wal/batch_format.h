@@ -1,4 +1,4 @@
-// The tags of the entries of an encoded batch (doc/formats/batch.md).
+// The tags of the entries of an encoded batch (doc/formats/engine.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// BatchReader: the entries of an encoded WriteBatch (doc/formats/batch.md), which
+// BatchReader: the entries of an encoded WriteBatch (doc/formats/engine.md), which
 // may come from a damaged disk. It borrows the bytes; one thread at a time.
 //
 //   BatchReader reader(encoded);

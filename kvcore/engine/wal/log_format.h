@@ -1,4 +1,4 @@
-// The format of log files (doc/formats/log.md), shared by writer and reader.
+// The format of log files (doc/formats/engine.md), shared by writer and reader.
 //
 // A log is a sequence of 32 KiB blocks; a record is one fragment or several, none
 // crossing a block's end. Where fewer bytes are left in a block than a header

@@ -1,5 +1,5 @@
 // WriteBatch: what is applied together, or not at all. A value in memory, owned
-// by the caller, no synchronisation. Its encoding (doc/formats/batch.md) goes into the
+// by the caller, no synchronisation. Its encoding (doc/formats/engine.md) goes into the
 // payload of a log record; BatchReader decodes it. Keys of at most kMaxUserKeyBytes and
 // values of at most kMaxValueBytes (internal_key.h).
 #pragma once

@@ -1,6 +1,6 @@
 // ClusterGuard: a message bus that keeps out other clusters of the same name. It stamps outgoing
 // messages with the cluster's uid, drops incoming messages of strangers, and tells the stranger so
-// (doc/decisions/0130-cluster-uid.md). Borrows the bus below it. Thread-safe.
+// (doc/design/transport.md). Borrows the bus below it. Thread-safe.
 #pragma once
 
 #include <atomic>

@@ -1,6 +1,6 @@
 // OpenedStore: the store of a directory, open, and whose it is, before it is decided which node is
 // to stand on it. And how the store of a mount that was alone becomes that of a cluster's first
-// node: decision 0088. Values and functions; no state.
+// node: doc/design/data-model.md. Values and functions; no state.
 #pragma once
 
 #include <functional>

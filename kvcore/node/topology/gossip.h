@@ -1,5 +1,5 @@
 // Gossip: lets a node take part in finding out who is there: carries out what
-// membership::Membership decides (doc/design/membership.md). Its incarnation is a note of the node
+// membership::Membership decides (doc/design/members.md). Its incarnation is a note of the node
 // and durable before anybody hears of it.
 //
 // Owned by the node; what it is built from is borrowed. Thread-safe.

@@ -1,5 +1,5 @@
 // The Unix socket between kvfs-admin and a daemon, in the data directory: frames of a
-// 32-bit little-endian length and that many bytes (doc/formats/admin.md).
+// 32-bit little-endian length and that many bytes (doc/formats/wire.md).
 #pragma once
 
 #include <cstddef>

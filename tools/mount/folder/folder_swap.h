@@ -1,5 +1,5 @@
 // What `kvfs adopt` and `kvfs leave` share. Each prepares the new state beside the folder, verifies
-// it, and only then puts it in the folder's place (doc/design/joining.md).
+// it, and only then puts it in the folder's place (doc/design/members.md).
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// The directory below a mount, and the mark in it that names its store (doc/design/joining.md).
+// The directory below a mount, and the mark in it that names its store (doc/design/members.md).
 #pragma once
 
 #include <optional>

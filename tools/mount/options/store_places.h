@@ -1,4 +1,4 @@
-// Which store belongs to a folder, and where a new one goes (doc/design/joining.md). All paths are
+// Which store belongs to a folder, and where a new one goes (doc/design/members.md). All paths are
 // resolved.
 #pragma once
 
