@@ -44,7 +44,7 @@ Status Systemctl(std::vector<std::string> words) {
 Result<ServiceUnit> FindUnit(const std::string& mountpoint) {
   if (access("/run/systemd/system", F_OK) != 0) {
     return Status::Unavailable(
-        "this machine does not run systemd; use /etc/fstab instead (doc/guides/mounting.md)");
+        "this machine does not run systemd; use /etc/fstab instead (doc/operations/clients.md)");
   }
   ServiceUnit unit{.directory = "/etc/systemd/system"};
   if (!IsSystemWide()) {

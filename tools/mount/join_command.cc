@@ -537,7 +537,7 @@ Status Join(const JoinFlags& flags) {
     PrintError("kvfs join",
                "you cannot write to " + places.mountpoint +
                    ". If its owner is your account on the other machine, add the option "
-                   "idmap to mount.conf; see doc/guides/user-ids.md");
+                   "idmap to mount.conf; see doc/guides/security.md");
   }
   if (former.place.empty()) {
     return Status::Ok();

@@ -39,7 +39,7 @@ Result<std::string> FormatDropIn(const MountRecipe& recipe) {
       return Status::InvalidArgument(
           "the encryption key command of " + recipe.mountpoint +
           " may contain a secret or ask for one, so it is not saved; mount with --encryption-key "
-          "FILE, or set up the unit by hand (doc/guides/mounting.md)");
+          "FILE, or set up the unit by hand (doc/operations/clients.md)");
     }
   }
   std::string command;

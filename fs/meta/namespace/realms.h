@@ -1,4 +1,4 @@
-// Realms: subtrees that keys can be limited to (doc/guides/security.md). Everything in one says so,
+// Realms: subtrees that keys can be limited to (doc/operations/keys.md). Everything in one says so,
 // in its record and under its partition key; what is made there inherits it, and nothing is renamed
 // or linked across the border.
 #pragma once

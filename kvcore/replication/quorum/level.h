@@ -1,5 +1,5 @@
 // Level: how many of a partition's homes have to agree on what is read, or hold what was written,
-// and who they are (doc/reference/guarantees.md). Pure.
+// and who they are (doc/operations/quorum-mounts.md). Pure.
 #pragma once
 
 #include <cstdint>

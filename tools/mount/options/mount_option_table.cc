@@ -227,7 +227,7 @@ OptionGroup LocalFirstWords(MountOptions* o) {
           {
               {"local_first", "", SetSwitch(&o->local_first),
                "With --listen: work on this machine's replica, online or not, and send changes in "
-               "the background; see doc/guides/local-first.md"},
+               "the background; see doc/guides/machines.md"},
               {"cache", "SIZE", SetParsed(&o->cache_bytes, ParseCacheSize),
                "Keep only this much content; see `kvfs cache --help` (default: all)"},
               {"nofetch", "NAME:...", SetParsed(&o->nofetch, ParseNofetch),
