@@ -56,8 +56,6 @@ class TreeClient {
 
   replication::BranchCounts seen() const;
   void NoteSeen(const replication::BranchCounts& records);
-  // Whether no request is under way.
-  bool is_idle() const { return requests_ == 0; }
 
  private:
   struct Demand {

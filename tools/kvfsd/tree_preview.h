@@ -1,5 +1,6 @@
 // What an inviting machine tells the holder of a token about its files, so that `join --adopt` can
-// say what it would do (doc/design/members.md). It tells only hashes, so no name can be read off.
+// say what it would do (doc/design/members.md). It tells the shared ignore list, and of the files
+// only hashes, so that no name can be read off.
 #pragma once
 
 #include "kvcore/node/cluster_node.h"
