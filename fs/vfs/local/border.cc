@@ -7,6 +7,7 @@
 #include "fs/meta/model/xattr_names.h"
 #include "fs/meta/namespace/paths.h"
 #include "fs/vfs/local/group_sides.h"
+#include "fs/vfs/local/private_rules.h"
 #include "fs/vfs/local/staged_name.h"
 
 namespace kvfs::fs {
@@ -218,6 +219,29 @@ Task<FsResult<Side>> Border::SideFor(EntryName entry, bool is_directory, Side ex
       side == Side::kLocal ? Find(entry.parent, entry.name) : FindLocal(entry.parent, entry.name);
   KVFS_CO_ASSIGN_OR_RETURN(const Found found, co_await finding);
   co_return found.side != Side::kNone ? found.side : side;
+}
+
+Task<FsResult<bool>> Border::IsAnyLocalFile(Ino parent, std::vector<Bytes> names) {
+  for (Bytes& name : names) {
+    const EntryName entry{parent, std::move(name)};
+    KVFS_CO_ASSIGN_OR_RETURN(const Side side, co_await SideFor(entry, /*is_directory=*/false));
+    if (side == Side::kLocal) {
+      KVFS_CO_ASSIGN_OR_RETURN(const Found found, co_await FindLocal(parent, entry.name));
+      if (!found.is_directory) {
+        co_return true;
+      }
+    }
+  }
+  co_return false;
+}
+
+Task<FsResult<Side>> Border::SideForMade(EntryName entry, bool is_directory) {
+  bool is_copy = false;
+  if (!is_directory) {
+    KVFS_CO_ASSIGN_OR_RETURN(
+        is_copy, co_await IsAnyLocalFile(entry.parent, OriginalsOfEditorFile(entry.name)));
+  }
+  co_return co_await SideFor(std::move(entry), is_directory, is_copy ? Side::kLocal : Side::kNone);
 }
 
 Task<FsResult<std::vector<Side>>> Border::SidesFor(const std::vector<TreeEntry>* tree, EntryName to,

@@ -53,6 +53,13 @@ class Border {
   // Returns the side of an existing name, and else that for a new one. `exception` is that of a
   // rename's source.
   Task<FsResult<Side>> SideFor(EntryName entry, bool is_directory, Side exception = Side::kNone);
+  // The same for a name that a program makes. An editor's swap or backup file of a local file is
+  // local too.
+  Task<FsResult<Side>> SideForMade(EntryName entry, bool is_directory);
+  // Whether one of the names is that of a local file, or would be if it were made.
+  Task<FsResult<bool>> IsAnyLocalFile(Ino parent, std::vector<Bytes> names);
+  // Whether git is writing the working tree that the directory lies in.
+  Task<FsResult<bool>> IsInCheckout(Ino directory);
   // Returns the sides for a copy of `tree`, as WalkTree gives it, whose top is `to` on `side`. If
   // the user `has_chosen` that side, it holds for a whole group.
   Task<FsResult<std::vector<Side>>> SidesFor(const std::vector<TreeEntry>* tree, EntryName to,
@@ -76,7 +83,6 @@ class Border {
   // Returns the side of the database that the name would be a companion of, or kNone.
   Task<FsResult<Side>> SideOfDatabase(EntryName entry);
   Task<FsResult<Side>> KeptSide(EntryName entry, bool is_directory);
-  Task<FsResult<bool>> IsInCheckout(Ino directory);
   // `wanted` is the side of a name that no group claims. kNone leaves that to the lists.
   Task<FsResult<Side>> NewSide(EntryName entry, bool is_directory, Side wanted);
 

@@ -5,6 +5,7 @@
 #include "fs/vfs/local/border_move.h"
 #include "fs/vfs/local/local_locks.h"
 #include "fs/vfs/local/mixed_listing.h"
+#include "fs/vfs/local/private_files.h"
 #include "fs/vfs/local/staged_name.h"
 
 namespace kvfs::fs {
@@ -49,6 +50,7 @@ class SplitVfsImpl final : public SplitVfs {
         moved_(this, env, &kernel_),
         mover_(this, &border_, &moved_, env, &kernel_),
         paths_(&border_, &mover_, &kernel_, env, options.shared.jobs, options.warn),
+        private_(&border_, &mover_, &kernel_, env, options.shared.jobs, options.warn),
         locks_(env.scheduler) {}
 
   LocalPaths* local_paths() override { return &paths_; }
@@ -92,15 +94,19 @@ class SplitVfsImpl final : public SplitVfs {
     return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
       return Make<NodeReply>(parent, name, false, [=, this](Vfs* side, Ino at) {
         return side == Of(file)
-                   ? side->Link(Stored(file), at, name)
+                   ? OnceShared<FsResult<NodeReply>>(
+                         file, [=, this] { return side->Link(Stored(file), at, name); })
                    : Ready<FsResult<NodeReply>>(Errno(Stored(file) == 0 ? ESTALE : EXDEV));
       });
     });
   }
   Task<FsResult<CreateReply>> CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
                                          Credentials who, PathAttempt attempt) override {
-    return Make<CreateReply>(parent, name, false, [=](Vfs* side, Ino at) {
-      return side->CreateFile(at, name, mode, flags, who, attempt);
+    return Make<CreateReply>(parent, name, false, [=, this](Vfs* side, Ino at) {
+      const bool may_be_private = side == shared_.get() && at != 0 &&
+                                  (shadows_.vfs() != nullptr || !lists_.is_known_absent());
+      return may_be_private ? private_.Create({at, name}, mode, flags, who, attempt)
+                            : side->CreateFile(at, name, mode, flags, who, attempt);
     });
   }
   Task<Errno> Unlink(Ino parent, Bytes name, PathAttempt attempt) override {
@@ -149,7 +155,10 @@ class SplitVfsImpl final : public SplitVfs {
   }
   Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who) override {
     return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
-      return Shown(IsLocalIno(file), Of(file)->SetAttr(Stored(file), request, who));
+      auto held = FindPrivate(file);
+      return Shown(IsLocalIno(file), held != nullptr
+                                         ? private_.SetAttr(std::move(held), request, who)
+                                         : Of(file)->SetAttr(Stored(file), request, who));
     });
   }
   Task<FsResult<Bytes>> ReadLink(Ino ino) override { return Of(ino)->ReadLink(Stored(ino)); }
@@ -170,8 +179,12 @@ class SplitVfsImpl final : public SplitVfs {
   Task<FsResult<uint64_t>> Write(Ino ino, uint64_t handle, uint64_t offset, Bytes data,
                                  WriteOptions options) override {
     return OnFile(ino, handle, [=, this, data = std::move(data)](Ino file, uint64_t open) mutable {
-      return Of(file)->Write(Stored(file), Plain(open), offset, std::move(data),
-                             IsLocalIno(file) ? WriteOptions() : options);
+      const uint64_t end = offset + data.size();
+      return ChangeContent(
+          file, open, end, [=, this, data = std::move(data)](StoredHandle to) mutable {
+            return to.store->Write(to.ino, to.handle, offset, std::move(data),
+                                   to.store == shared_.get() ? options : WriteOptions());
+          });
     });
   }
   Task<Errno> Flush(Ino ino, uint64_t handle, uint32_t pid) override {
@@ -182,15 +195,20 @@ class SplitVfsImpl final : public SplitVfs {
       locks_.Release(ino, handle);
     }
     auto moved = moved_.FindOpen(ino);
-    return moved != nullptr ? ReleaseMoved(std::move(moved), handle)
-                            : Of(ino)->Release(Stored(ino), Plain(handle));
+    return moved != nullptr ? ReleaseMoved(std::move(moved), handle) : ReleaseStored(ino, handle);
   }
   Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) override {
-    return InStore(&Vfs::Fsync, ino, handle, data_only);
+    Task<Errno> syncing = InStore(&Vfs::Fsync, ino, handle, data_only);
+    return private_.any() && !IsLocalIno(ino) ? ThenSyncBoth(std::move(syncing))
+                                              : std::move(syncing);
   }
   Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                         uint64_t size) override {
-    return InStore(&Vfs::Fallocate, ino, handle, mode, offset, size);
+    return OnFile(ino, handle, [=, this](Ino file, uint64_t open) {
+      return ChangeContent(file, open, offset + size, [=](StoredHandle to) {
+        return to.store->Fallocate(to.ino, to.handle, mode, offset, size);
+      });
+    });
   }
   Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) override {
     return InStore(&Vfs::Seek, ino, handle, offset, whence);
@@ -220,7 +238,10 @@ class SplitVfsImpl final : public SplitVfs {
   // After EXDEV the kernel copies the bytes itself.
   Task<FsResult<uint64_t>> CopyRange(Ino from, uint64_t from_offset, Ino to, uint64_t to_offset,
                                      uint64_t size) override {
-    return Of(from) == Of(to) && moved_.FindOpen(from) == nullptr && moved_.FindOpen(to) == nullptr
+    const auto is_in_place = [this](Ino ino) {
+      return moved_.FindOpen(ino) == nullptr && private_.Find(ino) == nullptr;
+    };
+    return Of(from) == Of(to) && is_in_place(from) && is_in_place(to)
                ? Of(to)->CopyRange(Stored(from), from_offset, Stored(to), to_offset, size)
                : Ready<FsResult<uint64_t>>(Errno(EXDEV));
   }
@@ -242,6 +263,9 @@ class SplitVfsImpl final : public SplitVfs {
     if (moved_.has_open()) {
       sink = ShowingOriginals(std::move(sink));
     }
+    if (private_.any()) {
+      sink = ShowingPrivateContent(std::move(sink));
+    }
     return IsLocalIno(ino)
                ? listings_.ReadLocal(Stored(ino), handle, cookie, with_attrs, std::move(sink))
                : listings_.ReadShared(Stored(ino), handle, cookie, with_attrs, std::move(sink));
@@ -260,7 +284,9 @@ class SplitVfsImpl final : public SplitVfs {
   Task<Errno> SetLock(Ino ino, uint64_t handle, LockRequest request,
                       std::shared_ptr<LockWait> wait) override {
     return IsLocalIno(ino) ? locks_.Set(ino, handle, request, wait)
-                           : shared_->SetLock(ino, handle, request, wait);
+                           : OnceShared<Errno>(ino, [=, this] {
+                               return shared_->SetLock(ino, handle, request, wait);
+                             });
   }
   Task<Errno> ClearLock(Ino ino, uint64_t handle, LockRequest request) override {
     if (!IsLocalIno(ino)) {
@@ -289,7 +315,9 @@ class SplitVfsImpl final : public SplitVfs {
   }
   void SetEchoSink(EchoSink* sink) override { shared_->SetEchoSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override {
-    return shared_->WhileStill(std::move(work));
+    const Errno shared = co_await private_.AwaitShared();
+    KVFS_CO_RETURN_IF_ERROR(shared);
+    co_return co_await shared_->WhileStill(std::move(work));
   }
   Task<void> ForgetName(Ino directory, Bytes name) override {
     NoteName(directory, name);
@@ -342,14 +370,53 @@ class SplitVfsImpl final : public SplitVfs {
   Reply InStore(Reply (Vfs::*method)(Ino, uint64_t, Rest...), Ino ino, uint64_t handle,
                 Rest... rest) {
     return OnFile(ino, handle, [=, this](Ino file, uint64_t open) {
-      return (Of(file)->*method)(Stored(file), Plain(open), rest...);
+      const auto call = [=](StoredHandle at) {
+        return (at.store->*method)(at.ino, at.handle, rest...);
+      };
+      auto held = FindPrivate(file);
+      return held != nullptr ? private_.Use(std::move(held), open, call)
+                             : call({Of(file), Stored(file), Plain(open)});
     });
+  }
+  template <typename Call, typename Reply = std::invoke_result_t<Call&, StoredHandle>>
+  Reply ChangeContent(Ino ino, uint64_t handle, uint64_t end, Call call) {
+    auto held = FindPrivate(ino);
+    return held != nullptr ? private_.Change(std::move(held), handle, end, std::move(call))
+                           : call({Of(ino), Stored(ino), Plain(handle)});
+  }
+  // A replaced inode must be answered ESTALE.
+  PrivateFiles::FilePtr FindPrivate(Ino ino) {
+    return private_.any() && Stored(ino) != 0 ? private_.Find(ino) : nullptr;
+  }
+  // For a call that shows the file to be more than a temporary one.
+  template <typename Reply, typename Call>
+  Task<Reply> OnceShared(Ino ino, Call call) {
+    const Errno shared = co_await private_.Share(ino);
+    KVFS_CO_RETURN_IF_ERROR(shared);
+    co_return co_await call();
+  }
+  // A private file has its name in one store and its content in the other, and fsync(2) covers all
+  // earlier changes.
+  Task<Errno> ThenSyncBoth(Task<Errno> syncing) {
+    const Errno synced = co_await syncing;
+    KVFS_CO_RETURN_IF_ERROR(synced);
+    co_return co_await FsyncDirectory(kRootIno);
+  }
+  Task<Errno> ReleaseStored(Ino ino, uint64_t handle) {
+    auto held = private_.Find(ino);
+    return held != nullptr ? private_.Release(std::move(held), handle)
+                           : Of(ino)->Release(Stored(ino), Plain(handle));
+  }
+  Task<FsResult<OpenReply>> OpenStored(Ino ino, int flags, PathAttempt attempt, Credentials who) {
+    auto held = FindPrivate(ino);
+    return held != nullptr
+               ? private_.Open(std::move(held), flags, attempt, who)
+               : Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who));
   }
   Task<FsResult<OpenReply>> OpenFile(Ino ino, int flags, PathAttempt attempt, Credentials who) {
     auto moved = moved_.FindOpen(ino);
-    return moved != nullptr
-               ? OpenMoved(std::move(moved), flags, attempt, who)
-               : Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who));
+    return moved != nullptr ? OpenMoved(std::move(moved), flags, attempt, who)
+                            : OpenStored(ino, flags, attempt, who);
   }
   // The file may be a list that no name has needed yet, and that is about to be spoilt.
   Task<FsResult<OpenReply>> OpenAfterLists(Ino ino, int flags, PathAttempt attempt,
@@ -361,6 +428,7 @@ class SplitVfsImpl final : public SplitVfs {
                                       Credentials who);
   Task<Errno> ReleaseMoved(MovedFile file, uint64_t handle);
   DirSink ShowingOriginals(DirSink sink);
+  DirSink ShowingPrivateContent(DirSink sink);
 
   // These turn a store's reply into the kernel's.
   void ShowStored(bool is_local, Attr* attr) const {
@@ -368,6 +436,7 @@ class SplitVfsImpl final : public SplitVfs {
       attr->ino = ShownLocalIno(attr->ino);
     } else {
       shadows_.Overlay(attr);
+      private_.Overlay(attr);
     }
   }
   // Returns the number that it has replaced by the original's, or 0.
@@ -416,6 +485,7 @@ class SplitVfsImpl final : public SplitVfs {
   // Follows a program's making of a name, or its rename to it.
   Task<void> NoteMade(EntryName entry, bool is_directory);
   Task<Errno> Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt);
+  Task<Errno> RenameAcross(EntryName from, EntryName to, Side target, RenameMode mode);
   // Precedes the removal of a shared directory. Fails with ENOTEMPTY if it has local children.
   Task<Errno> RemoveShadowAt(Ino parent, Bytes name);
 
@@ -430,6 +500,7 @@ class SplitVfsImpl final : public SplitVfs {
   MovedInodes moved_;
   BorderMover mover_;
   LocalPaths paths_;
+  PrivateFiles private_;
   MixedListings listings_{&border_};
   LocalLocks locks_;
 };
@@ -477,9 +548,13 @@ Task<Errno> SplitVfsImpl::Start(Credentials owner) {
     started = co_await kept_.Load();
   }
   if (started.ok()) {
+    started = co_await private_.Load();
+  }
+  if (started.ok()) {
     started = co_await shared_->Start(owner);
   }
   if (started.ok()) {
+    co_await private_.Start();
     // A machine that has no tree yet cannot read the period. The job tries again, and reports it.
     if (const Errno followed = co_await paths_.history()->FollowPeriod(); !followed.ok()) {
       paths_.FollowPeriodSoon();
@@ -493,7 +568,9 @@ Task<Errno> SplitVfsImpl::Start(Credentials owner) {
 
 Task<Errno> SplitVfsImpl::Stop() {
   moved_.Clear();
-  const Errno shared = co_await shared_->Stop();
+  const Errno held = co_await private_.Stop();
+  const Errno stopped = co_await shared_->Stop();
+  const Errno shared = held.ok() ? stopped : held;
   co_await paths_.Stop();
   const Errno local = co_await shadows_.Stop();
   co_return shared.ok() ? local : shared;
@@ -501,6 +578,7 @@ Task<Errno> SplitVfsImpl::Stop() {
 
 Task<Errno> SplitVfsImpl::FsyncDirectory(Ino ino) {
   if (!IsLocalIno(ino) && shadows_.vfs() != nullptr) {
+    private_.NoteSync();
     const Errno synced = co_await shadows_.vfs()->FsyncDirectory(kRootIno);
     KVFS_CO_RETURN_IF_ERROR(synced);
   }
@@ -532,9 +610,7 @@ Task<FsResult<OpenReply>> SplitVfsImpl::OpenMoved(MovedFile file, int flags, Pat
     const auto emptied = co_await Of(copy)->SetAttr(Stored(copy), empty, who);
     KVFS_CO_RETURN_IF_ERROR(emptied.ok() ? Errno() : emptied.error());
   }
-  KVFS_CO_ASSIGN_OR_RETURN(
-      OpenReply open,
-      co_await Shown(IsLocalIno(ino), Of(ino)->Open(Stored(ino), flags, attempt, who)));
+  KVFS_CO_ASSIGN_OR_RETURN(OpenReply open, co_await OpenStored(ino, flags, attempt, who));
   open.keep_cache = false;  // another machine may have changed the copy
   co_return open;
 }
@@ -542,7 +618,7 @@ Task<FsResult<OpenReply>> SplitVfsImpl::OpenMoved(MovedFile file, int flags, Pat
 Task<Errno> SplitVfsImpl::ReleaseMoved(MovedFile file, uint64_t handle) {
   auto guard = co_await file->mutex.Lock();
   const Ino ino = file->original->ino;
-  const Errno released = co_await Of(ino)->Release(Stored(ino), Plain(handle));
+  const Errno released = co_await ReleaseStored(ino, handle);
   if (file->copy == nullptr) {
     co_return released;
   }
@@ -562,6 +638,14 @@ DirSink SplitVfsImpl::ShowingOriginals(DirSink sink) {
       Forget(copy, 1);
     }
     return is_taken;
+  };
+}
+
+DirSink SplitVfsImpl::ShowingPrivateContent(DirSink sink) {
+  return [this, sink = std::move(sink)](const DirEntry& entry, const Attr* stored) {
+    Attr attr = stored != nullptr ? *stored : Attr();
+    private_.Overlay(&attr);
+    return sink(entry, stored != nullptr ? &attr : nullptr);
   };
 }
 
@@ -590,7 +674,7 @@ Task<FsResult<Reply>> SplitVfsImpl::Make(Ino parent, Bytes name, bool is_directo
     co_return co_await Shown(IsLocalIno(parent), make(Of(parent), Stored(parent)));
   }
   const EntryName entry{parent, std::move(name)};
-  KVFS_CO_ASSIGN_OR_RETURN(const Side side, co_await border_.SideFor(entry, is_directory));
+  KVFS_CO_ASSIGN_OR_RETURN(const Side side, co_await border_.SideForMade(entry, is_directory));
   auto made = co_await MakeAt<Reply>(side, entry, make);
   if (side == Side::kShared && is_directory && paths_.Awaits(entry.name)) {
     (void)co_await paths_.Follow();
@@ -643,9 +727,11 @@ Task<Errno> SplitVfsImpl::RemoveOn(Side side, EntryName entry, bool is_directory
     done = co_await RemoveShadowAt(entry.parent, entry.name);
     KVFS_CO_RETURN_IF_ERROR(done);
   }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto held, co_await private_.Pin(entry));
   done = co_await (shared_.get()->*remove)(entry.parent, entry.name, attempt);
   NoteName(entry.parent, entry.name);
-  co_return done;
+  const Errno unpinned = co_await private_.Unpin(held, /*is_removed=*/done.ok());
+  co_return done.ok() ? unpinned : done;
 }
 
 Task<Errno> SplitVfsImpl::Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt) {
@@ -685,10 +771,29 @@ Task<Errno> SplitVfsImpl::RenameOn(Side side, EntryName from, EntryName to, Rena
     done = co_await RemoveShadowAt(to.parent, to.name);
     KVFS_CO_RETURN_IF_ERROR(done);
   }
+  // The content must reach the other machines before the name does.
+  done = co_await private_.ShareNamed(from);
+  if (done.ok() && mode == RenameMode::kExchange) {
+    done = co_await private_.ShareNamed(to);
+  }
+  KVFS_CO_RETURN_IF_ERROR(done);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto replaced, co_await private_.Pin(to));
   done = co_await shared_->Rename(from.parent, from.name, to.parent, to.name, mode, attempt);
   NoteName(from.parent, from.name);
   NoteName(to.parent, to.name);
-  co_return done;
+  const Errno unpinned = co_await private_.Unpin(replaced, /*is_removed=*/done.ok());
+  co_return done.ok() ? unpinned : done;
+}
+
+// A private file stays held for as long as its copy takes.
+Task<Errno> SplitVfsImpl::RenameAcross(EntryName from, EntryName to, Side target, RenameMode mode) {
+  PrivateFiles::FilePtr held;
+  if (target == Side::kLocal) {
+    KVFS_CO_ASSIGN_OR_RETURN(held, co_await private_.Pin(from));
+  }
+  const Errno renamed = co_await mover_.Rename(from, to, target, mode);
+  const Errno unpinned = co_await private_.Unpin(held, /*is_removed=*/false);
+  co_return renamed.ok() ? unpinned : renamed;
 }
 
 Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name,
@@ -714,7 +819,7 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
   const bool crosses = (source.side == Side::kNone ? SideOf(parent) : source.side) != target;
   KVFS_CO_RETURN_IF_ERROR(Errno(crosses && mode == RenameMode::kExchange ? EXDEV : 0));
   auto renaming =
-      crosses ? mover_.Rename(from, to, target, mode) : RenameOn(target, from, to, mode, attempt);
+      crosses ? RenameAcross(from, to, target, mode) : RenameOn(target, from, to, mode, attempt);
   const Errno renamed = co_await renaming;
   if (target == Side::kShared && source.is_directory) {
     paths_.FollowSoon();
