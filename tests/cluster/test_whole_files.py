@@ -45,6 +45,22 @@ class TwoMachines(unittest.TestCase):
             os.pwrite(file.fileno(), b"paused", 0)
             self.assert_arrives(b"paused")
 
+    def test_close_of_a_duplicate_shows_no_half_file(self):
+        self.here.write_bytes(b"old")
+        self.assert_arrives(b"old")
+        with self.here.open("wb", buffering=0) as file:
+            for number in range(10):
+                began = time.monotonic()
+                file.write(b"new")
+                os.close(os.dup(file.fileno()))
+                self.machines.path(1, str(number)).mkdir()
+                harness.wait_for("the later change", self.machines.path(2, str(number)).exists)
+                shown = self.there.read_bytes()
+                if time.monotonic() - began > 2:  # a busy machine has made it a pause
+                    break
+                self.assertEqual(shown, b"old")
+        self.assert_arrives(self.here.read_bytes())
+
     def test_close_write_waits_for_the_close(self):
         with subprocess.Popen(["inotifywait", "-m", "-e", "close_write", "--format=%f", self.there.parent],
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as watcher:

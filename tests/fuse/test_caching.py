@@ -34,9 +34,15 @@ class Caching(harness.MountedTest):
             os.write(os.open(path, os.O_WRONLY | os.O_CREAT), data)
             os.pwrite(os.open(old, os.O_WRONLY), data[:5000], 200_000)
 
+        def is_buffered():  # a pause of the writers soon empties the buffers
+            with harness.Holder(write):
+                return int(self.status()["dirty_bytes"]) > 0
+
+        wait_for("buffered writes", is_buffered)
+        os.unlink(path)
+        self.write("old", b"-" * 300_000)
         with harness.Holder(write):
             started = time.monotonic()
-            self.assertGreater(int(self.status()["dirty_bytes"]), 0)
             wait_for("the buffers to be written back",
                      lambda: int(self.status()["dirty_bytes"]) == 0, 10)
             harness.log(f"written back after {time.monotonic() - started:.1f} s")

@@ -13,6 +13,7 @@ namespace kvfs::fs {
 Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t mode, int flags,
                                                 Credentials who, PathAttempt path_attempt) {
   constexpr int kMaxAttempts = 32;  // of losing to others that create and unlink the same name
+  co_await closing_.Await();
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
@@ -109,6 +110,9 @@ Task<FsResult<OpenReply>> VfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
+  }
+  if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY) {
+    co_await closing_.Await();
   }
   co_await kernel_.AwaitSwaps();  // else the program could go on in a former unit's subdirectory
   if (on_demand_ != nullptr) {
@@ -292,9 +296,10 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
   const bool append = options.append || (file->flags & O_APPEND) != 0;
   FsResult<uint64_t> end = Errno(ESTALE);
   file->has_written = true;
+  closing_.NoteUse(handle);
   ++file->writes;
   if (!file->is_stale) {
-    const WriteSource source{file->file, options.may_continue};
+    const WriteSource source{file->file, options.may_continue, !strong_.Has(file->ref.home)};
     end = co_await files_->Write(file->ref, offset, std::move(data), append, source);
   }
   --file->writes;
@@ -347,12 +352,14 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
   if (file->is_stale) {
     co_return Errno(file->has_written ? ESTALE : 0);
   }
-  // Only RELEASE is certain, but waiting for it would cost each file a second commit. A child that
-  // closes an inherited descriptor says nothing about its parent's.
+  // Only RELEASE is certain, but waiting for it costs a second commit, which only a draft is worth.
+  // A child that closes an inherited descriptor says nothing about its parent's.
   const bool is_last = file->is_for_writing() && (pid == 0 || pid == file->opener);
   const Errno done = co_await files_->Flush(file->ref, file->file, is_last);
   if (!done.ok()) {
     fence_.NoteUnpublished(file->ref.ino);
+  } else if (is_last && files_->IsDraft(file->ref.ino) && files_->SizeOf(file->ref.ino) > 0) {
+    closing_.NoteFlush(handle, file->ref);
   }
   co_return file->is_stale ? Errno(ESTALE) : done;
 }
@@ -368,6 +375,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   if (locks_ != nullptr) {
     co_await DropLocksOf(file->ref, handle);
   }
+  closing_.BeginRelease(handle);
   Errno noted;
   if (file->worked_at != 0) {  // the next opening may delete the file, and its time with it
     noted = co_await units_.NoteWork(file->ref.home, file->worked_at);
@@ -375,6 +383,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   kernel_.NoteClosed(file->ref.ino, is_stale);
   const Errno done = co_await files_->Release(file->ref, file->file, file->is_for_writing());
+  closing_.NoteFinished(handle);
   ReclaimIfDue(file->ref.ino);
   co_return done.ok() ? noted : done;
 }
@@ -385,6 +394,8 @@ Task<Errno> VfsImpl::Fsync(Ino, uint64_t handle, bool) {
   if (file == nullptr) {
     co_return EBADF;
   }
+  closing_.NoteUse(handle);
+  co_await closing_.Await();
   const Errno done = co_await files_->Fsync(file->ref, file->file);
   co_return file->is_stale ? Errno(ESTALE) : done;
 }

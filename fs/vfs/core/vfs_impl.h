@@ -14,6 +14,7 @@
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/cache/on_demand.h"
 #include "fs/vfs/core/atime_queue.h"
+#include "fs/vfs/core/closing_drafts.h"
 #include "fs/vfs/core/database_access.h"
 #include "fs/vfs/core/derived_conflicts.h"
 #include "fs/vfs/core/directory_moves.h"
@@ -214,6 +215,8 @@ class VfsImpl final : public Vfs {
   Task<Errno> CatchUpWithLocks(InodeRef ref);
   // Commits what was written under the file's locks. fsync or close reports an error.
   Task<void> PublishLocked(InodeRef ref, FileHandle handle);
+  // Lets the next holder of a lock see the files that were overwritten and closed under it.
+  Task<void> FinishClosedDrafts();
 
   // Commits a WAL if the write that ends at `end` has completed a transaction.
   Task<Errno> FlushTransaction(InodeRef wal, uint64_t handle, uint64_t end);
@@ -273,6 +276,7 @@ class VfsImpl final : public Vfs {
   PushKeeper pushes_{{RewindClient(), env_.scheduler, &rewind_names_, files_.get(), &git_files_}};
   std::unique_ptr<OnDemand> on_demand_;
   HandleTable handles_;
+  ClosingDrafts closing_{env_};
   AtimeQueue atimes_;
   // Of the latest pass of worker_, which alone uses them.
   int64_t work_began_millis_ = 0;

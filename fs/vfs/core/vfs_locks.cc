@@ -121,6 +121,11 @@ Task<void> VfsImpl::DropLocks(Ino ino, uint64_t owner) {
   if (locks_->Holds(ino, whose)) {
     // A killed program closes its database before the companions.
     co_await fence_.PublishCompanions(ino);
+    if (files_->IsDraft(ino)) {  // the flush has committed it
+      co_await PublishLocked(*ref, 0);
+    } else {
+      co_await FinishClosedDrafts();
+    }
     co_await locks_->Drop(*ref, whose);
     fence_.Prune(ino);
   }
@@ -144,6 +149,17 @@ Task<void> VfsImpl::PublishLocked(InodeRef ref, FileHandle handle) {
   if (!published.ok()) {
     fence_.NoteUnpublished(ref.ino);
   }
+  co_await FinishClosedDrafts();
+}
+
+// A program that exits flushes all its files, and drops its locks, before it releases any.
+Task<void> VfsImpl::FinishClosedDrafts() {
+  for (const auto& [handle, file] : closing_.LikelyClosed()) {
+    // The release tries again.
+    (void)(co_await files_->FinishDraft(file, /*handle=*/0)).ok();
+    closing_.NoteFinished(handle);
+  }
+  co_await closing_.Await();
 }
 
 bool VfsImpl::IsStale(uint64_t handle) {

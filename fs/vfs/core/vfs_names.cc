@@ -48,6 +48,7 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
 
 Task<FsResult<NodeReply>> VfsImpl::MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
                                             Credentials who) {
+  co_await closing_.Await();
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
@@ -63,6 +64,7 @@ Task<FsResult<NodeReply>> VfsImpl::MakeNode(Ino parent, Bytes name, uint32_t mod
 
 Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_t mode,
                                                  Credentials who) {
+  co_await closing_.Await();
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
@@ -82,6 +84,7 @@ Task<FsResult<NodeReply>> VfsImpl::MakeDirectory(Ino parent, Bytes name, uint32_
 
 Task<FsResult<NodeReply>> VfsImpl::MakeSymlink(Ino parent, Bytes name, Bytes target,
                                                Credentials who) {
+  co_await closing_.Await();
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
@@ -96,6 +99,7 @@ Task<FsResult<NodeReply>> VfsImpl::MakeSymlink(Ino parent, Bytes name, Bytes tar
 }
 
 Task<FsResult<NodeReply>> VfsImpl::Link(Ino ino, Ino new_parent, Bytes new_name) {
+  co_await closing_.Await();
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
@@ -125,6 +129,7 @@ ExpectedInode VfsImpl::CachedInode(const EntryName& entry, PathAttempt attempt) 
 }
 
 Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
+  co_await closing_.Await();
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
@@ -161,6 +166,7 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
 }
 
 Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt) {
+  co_await closing_.Await();
   auto dir = Ref(parent);
   if (!dir.ok()) {
     co_return dir.error();
@@ -179,6 +185,7 @@ Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt
 
 Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name, RenameMode mode,
                             PathAttempt attempt) {
+  co_await closing_.Await();
   auto from_dir = Ref(parent);
   if (!from_dir.ok()) {
     co_return from_dir.error();
@@ -251,11 +258,13 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
 // A program may rename its new version into place before it closes it. A crash must then leave one
 // of the two versions, and not an empty file.
 Task<Errno> VfsImpl::PublishNamed(InodeRef dir, Bytes name) {
-  if (!files_->HasDirtyBytes()) {
+  const bool is_draft = client_->local_replica() != nullptr &&
+                        files_->IsDraft(kernel_.names().InodeAt({dir.ino, name}));
+  if (!is_draft && !files_->HasDirtyBytes()) {
     co_return Errno();
   }
   const auto node = co_await namespace_.Lookup(dir, std::move(name));
-  if (!node.ok() || files_->DirtyBytes(node->ref.ino) == 0) {
+  if (!node.ok() || (!is_draft && files_->DirtyBytes(node->ref.ino) == 0)) {
     co_return Errno();  // the rename reports a failed lookup
   }
   const Errno published = co_await files_->FinishDraft(node->ref, /*handle=*/0);

@@ -49,7 +49,7 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
   options.begins_draft = begins_draft;
   if (begins_draft && publisher_.announces_writers()) {
     similar_.NoteOverwritten(state->inode.record);
-    ArmDraftTimer(options_.max_dirty_micros);
+    ArmDraftTimer();
   }
   std::function<void()> note = [this, state, drops_dirty, mtime = *options.mtime] {
     state->last_write = mtime;

@@ -37,6 +37,8 @@ using ReadPieces = std::vector<ReadPiece>;
 struct FileManagerOptions {
   uint64_t write_buffer_bytes = 64u << 20;  // over all files; 1 MiB .. 16 GiB
   int64_t max_dirty_micros = 5'000'000;     // 100 ms .. 60 s
+  // After so long without a write to any file, the buffers are made durable; 0: only by their age.
+  int64_t quiet_micros = 0;
   uint64_t chunk_cache_bytes = 64u << 20;   // decompressed chunks; 1 MiB .. 1 TiB
   uint32_t read_ahead_chunks = 8;           // 0 .. 64
   // Overlay blocks after which a chunk folds; 1 .. 32. Of the 32 blocks of a chunk 31 means: once
@@ -61,6 +63,7 @@ using FileHandle = uint64_t;
 struct WriteSource {
   FileHandle handle = 0;
   bool may_continue = false;  // appended bytes may be only the first part of a write(2)
+  bool may_draft = false;     // the bytes may be committed before other machines show them
 };
 
 class FileManager {
@@ -92,7 +95,8 @@ class FileManager {
   virtual Task<FsResult<uint64_t>> Write(InodeRef ref, uint64_t offset, Bytes data, bool append,
                                          WriteSource source = {}) = 0;
   // close(2): what is buffered is published, in the kernel (survives the daemon). Cheap when clean.
-  // `is_last`: the writer is unlikely to have another descriptor, so this commit can say so.
+  // `is_last`: the writer is unlikely to have another descriptor, so this commit can say so,
+  // unless the file was truncated: only Release() finishes that draft.
   virtual Task<Errno> Flush(InodeRef ref, FileHandle handle, bool is_last = true) = 0;
   // fsync(2): published and durable.
   virtual Task<Errno> Fsync(InodeRef ref, FileHandle handle) = 0;
@@ -102,6 +106,7 @@ class FileManager {
   virtual Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_draft = false) = 0;
   // Publishes what is buffered, and lets other machines show it.
   virtual Task<Errno> FinishDraft(InodeRef ref, FileHandle handle) = 0;
+  virtual bool IsDraft(Ino ino) const = 0;
   // Closes the files that this machine was writing when its last mount ended.
   virtual Task<Errno> CloseAbandoned() = 0;
   // `mode`: FALLOC_FL_* of fallocate(2).

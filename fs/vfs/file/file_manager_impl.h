@@ -34,6 +34,7 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> Fsync(InodeRef ref, FileHandle handle) override;
   Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_draft) override;
   Task<Errno> FinishDraft(InodeRef ref, FileHandle handle) override;
+  bool IsDraft(Ino ino) const override;
   Task<Errno> CloseAbandoned() override;
   Task<Errno> Fallocate(InodeRef ref, int mode, uint64_t offset, uint64_t size) override;
   Task<FsResult<uint64_t>> Seek(InodeRef ref, uint64_t offset, int whence) override;
@@ -117,7 +118,8 @@ class FileManagerImpl final : public FileManager {
                   WriteSource source = {});
 
   // ---- publishing
-  enum class Extent : uint8_t { kSealed, kAll };
+  // kEarly is kAll for durability alone: other machines show the bytes no sooner for it.
+  enum class Extent : uint8_t { kSealed, kAll, kEarly };
   // Publishes what is buffered by now (or the sealed part of it), oldest first. Errors are noted
   // for the handles.
   Task<Errno> PublishDirty(FileState* state, Extent extent, bool sync);
@@ -127,7 +129,8 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> TryPublish(FileState* state, const ContentChange* change,
                          const PublishOptions* options, const std::function<void()>* published);
   // The oldest generation, if there is one.
-  Task<Errno> PublishOldestLocked(FileState* state, bool sync, bool may_use_reserve = false);
+  Task<Errno> PublishOldestLocked(FileState* state, bool sync, bool may_use_reserve = false,
+                                  bool is_early = false);
   Task<void> PublishSealed(Pin pin);
   // After a sync: that what was published without one was still there.
   Task<Errno> ConfirmPublished(FileState* state);
@@ -137,6 +140,10 @@ class FileManagerImpl final : public FileManager {
   void PostPublish(const Pin& pin);
   void ArmAgeTimer();
   Task<void> PublishAged();
+  void ArmQuietTimer(int64_t micros);
+  Task<void> PublishIfQuiet();
+  // Publishes and syncs the files that have been dirty since `until_micros` or longer.
+  Task<void> MakeDurable(int64_t until_micros, Extent extent);
   Errno TakeError(FileState* state, FileHandle handle, Errno direct);
 
   // ---- telling other machines of writers (file_writers.cc)
@@ -144,7 +151,7 @@ class FileManagerImpl final : public FileManager {
   Task<Errno> PublishUpTo(FileState* state, writers::Stage stage, bool sync);
   // The same for all files whose last write was before that time.
   Task<Errno> RetreatAll(writers::Stage stage, int64_t changed_before);
-  void ArmDraftTimer(int64_t micros);
+  void ArmDraftTimer();
   Task<void> FinishPausedDrafts();
 
   // ---- changing
@@ -182,6 +189,8 @@ class FileManagerImpl final : public FileManager {
   std::atomic<FileHandle> next_handle_{1};
   std::atomic<uint64_t> open_handles_{0};
   std::atomic<bool> timer_armed_{false};
+  std::atomic<bool> quiet_timer_armed_{false};
+  std::atomic<int64_t> written_micros_{0};  // of the latest write to any file
   env::TaskSet background_;  // last: goes first
 };
 

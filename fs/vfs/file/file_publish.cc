@@ -37,7 +37,7 @@ Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* c
 }
 
 Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
-                                                 bool may_use_reserve) {
+                                                 bool may_use_reserve, bool is_early) {
   // The kernel sends the rest of a split write at once, or there is none. Publishing only the first
   // part would let another mount append between the two.
   constexpr int64_t kRestOfWriteMicros = 250'000;
@@ -70,6 +70,7 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
   options.sync = sync;
   options.may_use_reserve = may_use_reserve;
   options.of_writer = true;
+  options.is_early = is_early;
   options.generation = generation.get();
   std::function<void()> pop = [this, state] {
     files_.dirty_bytes.fetch_sub(state->dirty.front()->charged_bytes, std::memory_order_relaxed);
@@ -119,7 +120,7 @@ Task<Errno> FileManagerImpl::PublishDirtyLocked(FileState* state, Extent extent,
   {
     std::lock_guard lock(state->mutex);
     for (const auto& generation : state->dirty) {
-      if (extent == Extent::kAll || generation->sealed) {
+      if (extent != Extent::kSealed || generation->sealed) {
         last = generation->number;
       }
     }
@@ -129,16 +130,21 @@ Task<Errno> FileManagerImpl::PublishDirtyLocked(FileState* state, Extent extent,
     {
       std::lock_guard lock(state->mutex);
       if (state->dirty.empty() || state->dirty.front()->number > last) {
-        co_return Errno();
+        break;
       }
       is_last = state->dirty.front()->number == last;
     }
-    const Errno published = co_await PublishOldestLocked(state, sync && is_last, may_use_reserve);
+    const Errno published = co_await PublishOldestLocked(state, sync && is_last, may_use_reserve,
+                                                         extent == Extent::kEarly);
     if (!published.ok()) {
       co_return published;
     }
     *synced |= sync && is_last;
   }
+  if (extent == Extent::kAll && state->early_since_micros.has_value()) {
+    co_return co_await publisher_.Retreat(state, writers::Stage::kOpen);
+  }
+  co_return Errno();
 }
 
 Task<Errno> FileManagerImpl::PublishDirty(FileState* state, Extent extent, bool sync) {
@@ -226,18 +232,44 @@ void FileManagerImpl::ArmAgeTimer() {
 
 Task<void> FileManagerImpl::PublishAged() {
   timer_armed_.store(false);
-  const int64_t until = env_.clock->MonotonicMicros() - options_.max_dirty_micros / 2;
+  co_await MakeDurable(env_.clock->MonotonicMicros() - options_.max_dirty_micros / 2, Extent::kAll);
+  if (files_.HasDirty()) {
+    ArmAgeTimer();
+  }
+}
+
+void FileManagerImpl::ArmQuietTimer(int64_t micros) {
+  if (!quiet_timer_armed_.exchange(true)) {
+    background_.PostAfter(micros, env::Priority::kFlush, [this] { return PublishIfQuiet(); });
+  }
+}
+
+// Linux does not pass sync(2) on to FUSE. What fails here is left to the age timer.
+Task<void> FileManagerImpl::PublishIfQuiet() {
+  quiet_timer_armed_.store(false);
+  if (!files_.HasDirty()) {
+    co_return;
+  }
+  const int64_t now = env_.clock->MonotonicMicros();
+  if (const int64_t left = written_micros_ + options_.quiet_micros - now; left > 0) {
+    ArmQuietTimer(left);
+    co_return;
+  }
+  co_await MakeDurable(now, Extent::kEarly);
+  if (publisher_.announces_writers()) {
+    ArmDraftTimer();
+  }
+}
+
+Task<void> FileManagerImpl::MakeDurable(int64_t until_micros, Extent extent) {
   bool any = false;
-  for (Pin& pin : files_.Dirty(until)) {
-    const Errno published = co_await PublishDirty(pin.get(), Extent::kAll, false);
+  for (Pin& pin : files_.Dirty(until_micros)) {
+    const Errno published = co_await PublishDirty(pin.get(), extent, false);
     any = any || published.ok();  // else it is noted in the state for its handles
   }
   if (any) {  // the bytes are old already, and the store would sync them at its own time
     const Status synced = co_await client_->Sync();
     (void)synced;  // the store takes no more writes then, which says it to all
-  }
-  if (files_.HasDirty()) {
-    ArmAgeTimer();
   }
 }
 
@@ -265,9 +297,13 @@ Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle, bool is_last
   bool is_dirty = false;
   {
     std::lock_guard lock(pin->mutex);
-    // A shell closes the file that it has just emptied, and writes through a duplicate.
-    is_last = is_last && (!pin->dirty.empty() || (pin->loaded && pin->content->size > 0));
-    is_dirty = !pin->dirty.empty() || (is_last && pin->stage != writers::Stage::kClosed);
+    // A shell closes the file that it has just opened, and a duplicate for each `echo >&2`.
+    const bool has_bytes = !pin->dirty.empty() || (pin->loaded && pin->content->size > 0);
+    const bool is_early = pin->early_since_micros.has_value();
+    const bool is_overwrite = pin->stage == writers::Stage::kDraft && !is_early;
+    is_last = is_last && has_bytes && !is_overwrite;
+    is_dirty =
+        !pin->dirty.empty() || is_early || (is_last && pin->stage != writers::Stage::kClosed);
   }
   Errno published;
   if (is_dirty) {
@@ -319,6 +355,7 @@ Task<Errno> FileManagerImpl::PublishAll() {
 Task<Errno> FileManagerImpl::Drain(bool sync) {
   co_await background_.Drain();
   timer_armed_.store(false);
+  quiet_timer_armed_.store(false);
   draft_timer_armed_.store(false);
   Errno first = co_await PublishAll();
   if (first.ok()) {

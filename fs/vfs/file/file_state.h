@@ -52,6 +52,7 @@ struct Generation {
   int64_t written_micros = 0;  // of the last write
   uint64_t number = 0;
   bool sealed = false;
+  bool may_draft = false;  // as in WriteSource
   std::optional<writers::Stage> ends_in;  // if it has been closed or synced since
   int64_t charged_bytes = 0;  // its share of FileTable::dirty_bytes
   int64_t rewritten_bytes = 0;  // and of FileTable::rewritten_bytes
@@ -111,6 +112,8 @@ struct FileState {
   mutable std::mutex mutex;
   writers::Stage stage = writers::Stage::kClosed;  // a copy of writer.stage()
   int64_t changed_micros = 0;                      // when a program last wrote
+  // Set while the draft only stands in for buffered writes, to the time of the first of them.
+  std::optional<int64_t> early_since_micros;
   bool loaded = false;  // then `inode` and `content` are set
   bool gone = false;    // the inode has been reclaimed
   bool is_reclaimed = false;  // by another mount; a merge can still bring it back

@@ -145,6 +145,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
       generation.unfinished_by = source.may_continue ? source.handle : 0;
       generation.unfinished_since_micros = now;
     }
+    generation.may_draft = source.may_draft;
     generation.mtime = mtime;
     generation.written_micros = pin->changed_micros = now;
     if (lost == nullptr) {
@@ -171,6 +172,10 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
   }
   if (becomes_dirty) {
     ArmAgeTimer();
+  }
+  if (options_.quiet_micros > 0) {
+    written_micros_ = now;
+    ArmQuietTimer(options_.quiet_micros);
   }
   return offset;
 }

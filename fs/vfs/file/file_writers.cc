@@ -37,6 +37,15 @@ Task<Errno> FileManagerImpl::PublishUpTo(FileState* state, Stage stage, bool syn
   co_return done;
 }
 
+bool FileManagerImpl::IsDraft(Ino ino) const {
+  const Pin pin = publisher_.announces_writers() ? files_.Find(ino) : Pin();
+  if (!pin) {
+    return false;
+  }
+  const std::lock_guard lock(pin->mutex);
+  return pin->stage == Stage::kDraft;
+}
+
 Task<Errno> FileManagerImpl::RetreatAll(Stage stage, int64_t changed_before) {
   Errno first;
   for (const InodeRef ref :
@@ -47,7 +56,11 @@ Task<Errno> FileManagerImpl::RetreatAll(Stage stage, int64_t changed_before) {
     }
     int64_t changed = 0;
     if (const std::lock_guard lock(pin->mutex); pin->stage > stage) {
-      changed = pin->changed_micros;
+      // A draft that stands in for the buffer shows when that would have been committed for its
+      // age.
+      changed = pin->early_since_micros.has_value()
+                    ? *pin->early_since_micros - options_.max_dirty_micros / 2
+                    : pin->changed_micros;
     } else {
       continue;
     }
@@ -56,16 +69,17 @@ Task<Errno> FileManagerImpl::RetreatAll(Stage stage, int64_t changed_before) {
       done = co_await PublishUpTo(pin.get(), stage, false);
     }
     if (changed >= changed_before || !done.ok()) {
-      ArmDraftTimer(options_.max_dirty_micros / 5);
+      ArmDraftTimer();
     }
     first = first.ok() ? done : first;
   }
   co_return first;
 }
 
-void FileManagerImpl::ArmDraftTimer(int64_t micros) {
+void FileManagerImpl::ArmDraftTimer() {
   if (!draft_timer_armed_.exchange(true)) {
-    background_.PostAfter(micros, env::Priority::kFlush, [this] { return FinishPausedDrafts(); });
+    background_.PostAfter(options_.max_dirty_micros / 5, env::Priority::kFlush,
+                          [this] { return FinishPausedDrafts(); });
   }
 }
 

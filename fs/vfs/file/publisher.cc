@@ -388,7 +388,15 @@ writers::Stage Publisher::NextStage(FileState* state, const PublishOptions& opti
   if (options.begins_draft && state->content->size > 0) {
     return Stage::kDraft;
   }
-  const Stage goes_on = std::max(state->stage, Stage::kOpen);
+  // A draft that stands in for the buffer ends with any commit that would have emptied that.
+  Stage goes_on =
+      state->early_since_micros.has_value() ? Stage::kOpen : std::max(state->stage, Stage::kOpen);
+  if (options.is_early) {
+    // Appended writes are whole, and logs are joined only when they show.
+    const bool may_be_half =
+        options.generation->may_draft && !options.generation->appended_from.has_value();
+    goes_on = may_be_half ? Stage::kDraft : std::max(state->stage, Stage::kOpen);
+  }
   return options.generation != nullptr ? options.generation->ends_in.value_or(goes_on) : goes_on;
 }
 
@@ -398,12 +406,13 @@ Task<Errno> Publisher::Retreat(FileState* state, writers::Stage stage) {
   }
   client::Commit commit;
   commit.may_use_reserve = true;
-  state->writer.Prepare(WriterOf(*state, stage), /*is_trim=*/false, &commit);
+  state->writer.Prepare(WriterOf(*state, stage), /*may_drop_former=*/false, &commit);
   const auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {
     state->writer.Confirm();
     const std::lock_guard lock(state->mutex);
     state->stage = stage;
+    state->early_since_micros.reset();
   }
   co_return ToErrno(result.status);
 }
@@ -478,8 +487,9 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
     commit.age_micros = clock_->MonotonicMicros() - options->generation->written_micros;
   }
   if (announces_writers()) {
+    const bool may_drop_former = !options->of_writer || state->early_since_micros.has_value();
     state->writer.Prepare(WriterOf(*state, NextStage(state, *options, inode.record)),
-                          /*is_trim=*/!options->of_writer, &commit);
+                          may_drop_former, &commit);
   }
   const bool is_synced = commit.sync;
   auto result = co_await client_->Submit(std::move(commit));
@@ -491,7 +501,12 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
     }
     std::lock_guard lock(state->mutex);
     state->writer.Confirm();
-    state->stage = state->writer.stage();
+    const writers::Stage before = std::exchange(state->stage, state->writer.stage());
+    if (state->stage != writers::Stage::kDraft || options->begins_draft) {
+      state->early_since_micros.reset();
+    } else if (before != writers::Stage::kDraft && options->is_early) {
+      state->early_since_micros = options->generation->since_micros;
+    }
     Take(state, std::move(inode), plan);
     state->may_be_lost = policy_.uses_remote_store && !is_synced && !result.degraded;
     (*published)();

@@ -26,6 +26,7 @@ struct PublishOptions {
   // For other changes: FileState::losses when they began. They fail with ESTALE after another.
   std::optional<uint64_t> losses;
   bool begins_draft = false;
+  bool is_early = false;  // nothing but a pause of the writers has caused the commit
 };
 
 class Publisher {

@@ -6,7 +6,8 @@ namespace kvfs::fs {
 
 using writers::Stage;
 
-void WriterState::Prepare(const writers::Writer& next, bool is_trim, client::Commit* commit) {
+void WriterState::Prepare(const writers::Writer& next, bool may_drop_former,
+                          client::Commit* commit) {
   next_ = next;
   dropped_.clear();
   put_.clear();
@@ -24,13 +25,13 @@ void WriterState::Prepare(const writers::Writer& next, bool is_trim, client::Com
   if (next.stage == Stage::kDraft) {
     // Each node finds the chunks of the former content itself, so a long list can be cut. That
     // is not so for chunks that only the draft had.
-    const bool is_truncation = stage() != Stage::kDraft || is_trim;
-    for (size_t i = 0; is_truncation && i < commit->drops.size(); ++i) {
+    const bool withholds = stage() != Stage::kDraft || may_drop_former;
+    for (size_t i = 0; withholds && i < commit->drops.size(); ++i) {
       if (withheld_.size() + dropped_.size() < kMaxDropsPerCommit) {
         dropped_.emplace_back(commit->drops[i].ref, commit->drops[i].id);
       }
     }
-    commit->drops.resize(is_truncation ? 0 : commit->drops.size());
+    commit->drops.resize(withholds ? 0 : commit->drops.size());
     return;
   }
   const std::set<Reference> again(put_.begin(), put_.end());

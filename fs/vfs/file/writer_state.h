@@ -14,9 +14,10 @@ class WriterState {
   writers::Stage stage() const { return writer_.stage; }
 
   // Adds to a commit what takes the writer to `next`. A draft withholds its first drops, because
-  // the other machines still show those chunks. The commit that finishes it has them. `is_trim`
-  // says that the commit goes on with a large truncation.
-  void Prepare(const writers::Writer& next, bool is_trim, client::Commit* commit);
+  // the other machines still show those chunks. The commit that finishes it has them. With
+  // `may_drop_former` a later commit withholds them too: it goes on with a large truncation, or the
+  // draft began without one.
+  void Prepare(const writers::Writer& next, bool may_drop_former, client::Commit* commit);
   // The latest prepared commit has happened.
   void Confirm();
 

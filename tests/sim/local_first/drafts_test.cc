@@ -49,6 +49,39 @@ TEST_F(Drafts, ShowsAtTheClose) {
   ExpectEverywhere(kSecond);
 }
 
+TEST_F(Drafts, CloseOfADuplicateShowsNothing) {
+  for (int i = 0; i < 10; ++i) {
+    Add("line\n");
+    ASSERT_TRUE(nodes_.Run(file_.vfs->Flush(file_.ino, file_.handle)).ok());
+    Sleep(kSecond);
+    ASSERT_EQ(Read(kB, "f"), "old") << i;
+  }
+  Close();
+  ExpectEverywhere(kSecond);
+}
+
+TEST_F(Drafts, NextChangeWaitsForALateRelease) {
+  Add("new");
+  ASSERT_TRUE(nodes_.Run(file_.vfs->Flush(file_.ino, file_.handle)).ok());
+  const fs::Credentials root;
+  auto making = file_.vfs->MakeDirectory(fs::kRootIno, "done", 0755, root);
+  Sleep(20'000);
+  EXPECT_THAT(Names(kA), ElementsAre("f"));
+  EXPECT_TRUE(nodes_.Run(file_.vfs->Release(file_.ino, file_.handle)).ok());
+  EXPECT_TRUE(nodes_.Run(std::move(making)).ok());
+}
+
+TEST_F(Drafts, ShowsBeforeItsNewName) {
+  Add("new");
+  ASSERT_TRUE(nodes_.Run(file_.vfs->Flush(file_.ino, file_.handle, /*pid=*/7)).ok());
+  ASSERT_TRUE(
+      nodes_.Run(file_.vfs->Rename(fs::kRootIno, "f", fs::kRootIno, "g", fs::RenameMode::kReplace))
+          .ok());
+  Sleep(kSecond);
+  EXPECT_EQ(Read(kB, "g"), "new");
+  Close();
+}
+
 TEST_F(Drafts, ShowsAtFsyncAndThenFlows) {
   KeepWriting();
   ASSERT_TRUE(nodes_.Run(file_.vfs->Fsync(file_.ino, file_.handle, false)).ok());

@@ -104,12 +104,17 @@ node::NodeOptions ToNodeOptions(const MountPlaces& places, const MountOptions& o
 
 constexpr int64_t kClusterOrphanMicros = 60'000'000;  // another mount may have the file open
 constexpr int64_t kClusterWorkMicros = 5'000'000;
+// Leaves the rest of the promised half second to the commit and the disk.
+constexpr int64_t kQuietWriteMicros = 200'000;
 
 fs::VfsOptions ToVfsOptions(const MountOptions& options) {
   const MemoryPlan memory = DivideMemory(options.memory_bytes);
   fs::VfsOptions vfs;
   vfs.files.write_buffer_bytes = memory.write_buffer;
   vfs.files.chunk_cache_bytes = memory.chunk_cache;
+  if (options.local_first || !options.is_shared()) {
+    vfs.files.quiet_micros = kQuietWriteMicros;
+  }
   vfs.trash_micros = options.read_only ? 0 : options.trash_micros;
   vfs.expires_history = !options.read_only;
   if (!options.read_only && !options.is_shared()) {
