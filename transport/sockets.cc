@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "kvcore/base/hash.h"
+#include "kvcore/base/thread_cache.h"
 #include "transport/handshake_monitor.h"
 #include "transport/nonblocking.h"
 #include "transport/zap.h"
@@ -325,14 +326,19 @@ void Sockets::Connect(const LinkKey& key, const Switchboard::Connection& connect
 }
 
 void Sockets::Loop() {
+  ThreadCacheWatch cache;
   while (!stopping_) {
     epoll_event event{};
-    const int got = epoll_wait(epoll_fd_, &event, 1, any_full_ ? kFullMillis : -1);
+    const int millis = any_full_ ? kFullMillis : cache.PrepareSleep(clock_->MonotonicMicros());
+    const int got = epoll_wait(epoll_fd_, &event, 1, millis);
     if (any_full_) {
       RetryFull();
     }
     if (got <= 0) {
       continue;
+    }
+    if (event.data.u64 != kTickEvent) {
+      cache.NoteWork(clock_->MonotonicMicros());
     }
     if (event.data.u64 == 0) {
       uint64_t count = 0;

@@ -2,6 +2,7 @@
 
 import os
 import unittest
+from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
@@ -37,6 +38,21 @@ class Joined(unittest.TestCase):
         eventually(lambda: self.assertLess(max(map(resident_mib, self.machines.all)), 60), seconds=120)
         self.machines.remount(2)
         check_files()
+
+    def test_allocator_keeps_little_after_many_small_files(self):
+        self.start()
+        for number in range(10_000):
+            directory = self.machines.path(1, str(number // 10))
+            directory.mkdir(exist_ok=True)
+            (directory / str(number)).write_bytes(os.urandom(1 + number * 7919 % 12_000))
+        self.machines.converge()
+
+        def heap_mib(machine):  # without the pages of the programs, which differ from build to build
+            statuses = [Path(f"/proc/{pid}/status").read_text()
+                        for pid in harness.kvfs_pids(str(self.machines.data(machine)))]
+            return max(int(status.split("RssAnon:")[1].split()[0]) for status in statuses) / 1024
+
+        eventually(lambda: self.assertLess(max(map(heap_mib, self.machines.all)), 45), seconds=180)
 
     @unittest.skipIf([int(part) for part in os.uname().release.split(".")[:2]] < [6, 18],
                      "the kernel cannot be asked to evict inodes")

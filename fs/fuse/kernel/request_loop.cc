@@ -12,6 +12,9 @@
 #include <string>
 #include <utility>
 
+#include "fs/fuse/kernel/steady_clock.h"
+#include "kvcore/base/thread_cache.h"
+
 namespace kvfs::fs {
 namespace {
 
@@ -58,10 +61,12 @@ void RequestLoop::Run(const Worker& worker) {
 }
 
 bool RequestLoop::Sleep() {
+  ThreadCacheWatch cache;
+  cache.NoteWork(NowMicros());
   while (true) {
     epoll_event event{};
-    if (epoll_wait(epoll_fd_.get(), &event, 1, -1) != 1) {
-      continue;  // the process was stopped, and goes on
+    if (epoll_wait(epoll_fd_.get(), &event, 1, cache.PrepareSleep(NowMicros())) != 1) {
+      continue;  // the time is over, or the process was stopped and goes on
     }
     const std::lock_guard lock(mutex_);
     if (event.data.fd != timer_fd_.get()) {

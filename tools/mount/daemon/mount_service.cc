@@ -51,6 +51,7 @@
 #include "tools/mount/admin/journal_admin.h"
 #include "tools/mount/admin/local_admin.h"
 #include "tools/mount/admin/still_tree_admin.h"
+#include "tools/mount/daemon/allocator.h"
 #include "tools/mount/daemon/local_node.h"
 #include "tools/mount/daemon/mount_observation.h"
 #include "tools/mount/daemon/outage_probe.h"
@@ -425,7 +426,7 @@ class MountServiceImpl final : public MountService {
       for (engine::Db* const store : stores) {
         store->ReleaseMemory();
       }
-      ReleaseFreePages();
+      ReleaseFreePages(env_.env().scheduler, SchedulerThreads());
     }
   }
 

@@ -2,10 +2,6 @@
 
 #include <utility>
 
-// Of tcmalloc, which the sanitizers' builds and the unit tests do without.
-// NOLINTNEXTLINE(readability-identifier-naming)
-extern "C" [[gnu::weak]] void MallocExtension_ReleaseFreeMemory();
-
 namespace kvfs::tools {
 
 bool RestWatch::IsDue(int64_t now_micros, uint64_t work) {
@@ -22,12 +18,6 @@ bool RestWatch::IsDue(int64_t now_micros, uint64_t work) {
   }
   --releases_left_;
   return true;
-}
-
-void ReleaseFreePages() {
-  if (MallocExtension_ReleaseFreeMemory != nullptr) {
-    MallocExtension_ReleaseFreeMemory();
-  }
 }
 
 }  // namespace kvfs::tools

@@ -22,7 +22,4 @@ class RestWatch {
   int releases_left_ = 0;
 };
 
-// Returns the allocator's free pages to the system.
-void ReleaseFreePages();
-
 }  // namespace kvfs::tools
