@@ -354,7 +354,7 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
   }
   // Only RELEASE is certain, but waiting for it costs a second commit, which only a draft is worth.
   // A child that closes an inherited descriptor says nothing about its parent's.
-  const bool is_last = file->is_for_writing() && (pid == 0 || pid == file->opener);
+  const bool is_last = pid == 0 || pid == file->opener;
   const Errno done = co_await files_->Flush(file->ref, file->file, is_last);
   if (!done.ok()) {
     fence_.NoteUnpublished(file->ref.ino);
