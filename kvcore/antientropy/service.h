@@ -12,8 +12,9 @@ namespace kvfs::antientropy {
 
 struct ServiceOptions {
   uint64_t page_bytes = 256u << 10;  // of what places hold, told at a time; a place is told whole
-  // References that this node is about to drop. Peers are not shown them: one that has dropped
-  // them already would fetch them again, and keep them. May be empty.
+  // References that this node is about to drop, at once or with their deleted file. Peers are not
+  // shown them: one that has dropped them already would fetch them again, and keep them. May be
+  // empty.
   std::function<Result<bool>(const replication::ChunkId&, const replication::ChunkRef&)>
       is_being_dropped{};
 };

@@ -149,18 +149,59 @@ Task<Result<std::optional<client::Item>>> LocalFirstClient::Get(client::ItemKey 
 Task<Result<std::vector<std::optional<client::Item>>>> LocalFirstClient::GetMany(
     std::vector<client::ItemKey> keys) {
   const auto is_at_hand = [this](const client::ItemKey& key) { return IsAtHand(key.pk); };
-  if (std::ranges::all_of(keys, is_at_hand)) {
-    co_return ReadItems(keys);
+  if (!std::ranges::all_of(keys, is_at_hand)) {
+    KVFS_CO_ASSIGN_OR_RETURN(const Server server, co_await FindServer());
+    if (server != nullptr) {
+      co_return co_await server->Get(std::move(keys), client::Level::kQuorum);
+    }
+    if (const auto other = std::ranges::find_if_not(keys, is_at_hand); other != keys.end()) {
+      const Status confirmed = co_await ConfirmIfStrong(other->pk);
+      KVFS_CO_RETURN_IF_ERROR(confirmed);
+    }
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const Server server, co_await FindServer());
-  if (server != nullptr) {
-    co_return co_await server->Get(std::move(keys), client::Level::kQuorum);
+  KVFS_CO_ASSIGN_OR_RETURN(auto items, ReadItems(keys));
+  KVFS_CO_ASSIGN_OR_RETURN(std::vector<client::ChunkRef> withheld, FindWithheld(keys, items));
+  if (withheld.empty()) {
+    co_return items;
   }
-  if (const auto other = std::ranges::find_if_not(keys, is_at_hand); other != keys.end()) {
-    const Status confirmed = co_await ConfirmIfStrong(other->pk);
-    KVFS_CO_RETURN_IF_ERROR(confirmed);
+  co_return co_await ReadRestored(std::move(keys), std::move(withheld));
+}
+
+Result<std::vector<client::ChunkRef>> LocalFirstClient::FindWithheld(
+    const std::vector<client::ItemKey>& keys,
+    const std::vector<std::optional<client::Item>>& items) {
+  std::vector<client::ChunkRef> files;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const std::optional<client::ChunkRef> file =
+        items[i].has_value() ? std::nullopt : tree().rules()->FileOfBytes(keys[i].pk, keys[i].ck);
+    if (!file.has_value()) {
+      continue;
+    }
+    const auto lock = shared_.journal->LockTree();
+    KVFS_ASSIGN_OR_RETURN(const bool lacks_bytes, tree().LacksBytes(*file));
+    // They may have arrived since the items were read.
+    KVFS_ASSIGN_OR_RETURN(const std::optional<client::Item> item, GetLocked(keys[i]));
+    if (lacks_bytes || item.has_value()) {
+      files.push_back(*file);
+    }
   }
-  co_return ReadItems(keys);
+  return files;
+}
+
+Task<Result<std::vector<std::optional<client::Item>>>> LocalFirstClient::ReadRestored(
+    std::vector<client::ItemKey> keys, std::vector<client::ChunkRef> files) {
+  // A stashed record may replace or delete the version.
+  (void)co_await replicator_->AwaitStash(options_.cluster.timeout_micros);
+  for (const client::ChunkRef& file : files) {
+    const Status fetched = co_await replicator_->inline_fetcher()->Fetch(file);
+    if (fetched.code() != Code::kNotFound) {
+      KVFS_CO_RETURN_IF_ERROR(fetched);
+    } else if (!shared_.progress->ReachesAll()) {
+      co_return Status::Unavailable("the content of inode " + std::to_string(file.ino) +
+                                    " is only on unreachable nodes");
+    }
+  }
+  co_return ReadItems(keys);  // an item that is still absent is lost, which the caller reports
 }
 
 Task<Result<client::ScanPage>> LocalFirstClient::Scan(Bytes pk, Bytes begin, Bytes end,

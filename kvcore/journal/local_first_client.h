@@ -83,6 +83,13 @@ class LocalFirstClient final : public client::ForwardingClient {
   const TreeStore& tree() const { return *shared_.journal->tree(); }
 
   Result<std::optional<client::Item>> GetLocked(const client::ItemKey& key);
+  // Returns the files whose inline bytes are among the absent items because they are withheld.
+  Result<std::vector<client::ChunkRef>> FindWithheld(
+      const std::vector<client::ItemKey>& keys,
+      const std::vector<std::optional<client::Item>>& items);
+  // Fetches their bytes, and reads the items again.
+  Task<Result<std::vector<std::optional<client::Item>>>> ReadRestored(
+      std::vector<client::ItemKey> keys, std::vector<client::ChunkRef> files);
   // Whether the key can be read here without waiting for anything.
   bool IsAtHand(ByteView pk) const;
   // Returns the client through which another member serves this call, or null if this node can.

@@ -472,6 +472,9 @@ Task<Result<Bytes>> Replicator::Handle(env::NodeId from, Method method, Bytes bo
   if (request.has_tree() || request.has_base_page()) {
     co_return co_await ServePage(from, &request);
   }
+  if (request.has_inline_bytes()) {
+    co_return inline_fetcher_.Serve(request.inline_bytes());
+  }
   if (request.progress().session() == 0) {
     co_return Status::InvalidArgument("invalid message from a peer: missing session");
   }
@@ -576,6 +579,30 @@ bool Replicator::IsBehindPeers() const {
          std::ranges::any_of(progress_.ReachableMembers(), [this](env::NodeId node) {
            return !journal_.HasApplied(progress_.OfPeer(node, Stage::kDurable)) || !HasBaseOf(node);
          });
+}
+
+Result<bool> Replicator::IsWorthCopying(const replication::ChunkId& id,
+                                        const replication::ChunkRef& ref) const {
+  if (!is_enabled() && !parts_.unwatched_peers->derives_tree()) {
+    return true;
+  }
+  KVFS_ASSIGN_OR_RETURN(const bool is_being_dropped, drops_.Contains(id, ref));
+  if (is_being_dropped || IsAbsent()) {
+    return !is_being_dropped;
+  }
+  if (!journal_.is_derived() || !journal_.has_tree()) {
+    return CopyingError();
+  }
+  if (shared_.awaits_bases()) {
+    // A new machine has met nobody yet. Any other may still learn of the file from a base.
+    const auto members = members_.Get();
+    const auto has_met = [this](env::NodeId node) {
+      return node != parts_.self && joiner_.HasMet(node);
+    };
+    return std::ranges::any_of(members->nodes, has_met) ? Result<bool>(true) : CopyingError();
+  }
+  KVFS_ASSIGN_OR_RETURN(const bool is_deleted, journal_.tree()->IsDeletedData(ref));
+  return !is_deleted;
 }
 
 // ---- For LocalFirstClient ----

@@ -102,12 +102,16 @@ class Replicator {
   bool HasUnmergedRecords() const;
   // Whether a reachable member has records that this node lacks.
   bool IsBehindPeers() const;
-  const DropQueue& drops() const { return drops_; }
+  // Whether replicas may copy the reference from each other. They do not for a deleted file, so
+  // that a new machine never gets it. Fails with kUnavailable while this node cannot tell.
+  Result<bool> IsWorthCopying(const replication::ChunkId& id,
+                              const replication::ChunkRef& ref) const;
 
   // ---- For LocalFirstClient ----
 
   const Shared& shared() const { return shared_; }
   const ReferenceKeeper& keeper() const { return keeper_; }
+  InlineFetcher* inline_fetcher() { return &inline_fetcher_; }
   Trunk* trunk() { return &trunk_; }
   JournalStream* stream() { return &stream_; }
   RecordServer* server() { return &server_; }
@@ -204,7 +208,8 @@ class Replicator {
                         .log = options_.log}};
   JournalStream stream_;
   Pruner pruner_{shared_};
-  ReferenceKeeper keeper_{shared_, &chunk_fetcher_};
+  InlineFetcher inline_fetcher_{shared_, [this] { return NewActor(); }};
+  ReferenceKeeper keeper_{shared_, &chunk_fetcher_, &inline_fetcher_};
   DropQueue drops_{shared_, &keeper_};
   Throttle throttle_;
   LagMeter lag_{shared_};

@@ -49,8 +49,12 @@ ClusterNode::ClusterNode(ClusterNodeOptions options, std::unique_ptr<engine::Db>
       hybrid_clock_(versioning::kMaxClockLeadMillis),
       sums_(&store_, {.is_being_dropped =
                           [this](const replication::ChunkId& id, const replication::ChunkRef& ref) {
-                            return journal_->is_enabled() ? journal_->drops().Contains(id, ref)
-                                                          : false;
+                            const Result<bool> is_copied = journal_->IsWorthCopying(id, ref);
+                            // If this node cannot tell, the peer decides.
+                            if (is_copied.status().code() == Code::kUnavailable) {
+                              return Result<bool>(false);
+                            }
+                            return is_copied.ok() ? Result<bool>(!*is_copied) : is_copied;
                           }}),
       scrubber_(options_.scrubber,
                 {.store = &store_,
@@ -632,6 +636,9 @@ void ClusterNode::CreateAntiEntropy() {
   repair.self = options_.self;
   repair.partition_bits = options_.partition_bits;
   repair.is_alive = [this](env::NodeId node) { return IsAlive(node); };
+  repair.is_wanted = [this](const replication::ChunkId& id, const replication::ChunkRef& ref) {
+    return journal_->IsWorthCopying(id, ref);
+  };
   chunk_repair_ =
       std::make_unique<replication::ChunkRepair>(repair, &*placement_, paced_.get(), chunks_.get());
   chunk_copy_ =

@@ -1,5 +1,7 @@
 #include "tools/kvfsd/tree_digest.h"
 
+#include <set>
+
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/writers.h"
@@ -23,6 +25,24 @@ Result<Bytes> CommonPart(ByteView ck, Bytes value) {
   record.clear_content_conflicts();
   return record.SerializeAsString();
 }
+
+// Tells, in the order of the items, which hold the bytes of a file without a name. A new machine
+// has none of those.
+class NamelessBytes {
+ public:
+  Result<bool> Holds(ByteView ck, ByteView value) {
+    if (const std::optional<fs::Ino> ino = fs::keys::ParseInode(ck)) {
+      KVFS_ASSIGN_OR_RETURN(const fs::pb::Inode record, fs::DecodeInode(value));
+      if (record.nlink() == 0 && fs::HasInlineBytes(record)) {
+        expected_.insert(fs::keys::Inline(*ino));
+      }
+    }
+    return expected_.erase(Bytes(ck)) > 0;
+  }
+
+ private:
+  std::set<Bytes> expected_;
+};
 
 // Only its writer shows a draft.
 bool IsDraft(ByteView pk, ByteView ck, ByteView value) {
@@ -58,6 +78,7 @@ Task<Result<admin::TreeDigest>> TreeDigestAdmin::Digest() {
     records = replication::EncodeCounts(shared.journal->extent().applied.ToCounts());
   }
   Bytes tree;
+  NamelessBytes nameless;
   for (uint64_t count = 1; items->Valid(); items->Next(), ++count) {
     const auto [pk, ck] = replication::SplitItemKey(items->key());
     KVFS_CO_ASSIGN_OR_RETURN(const auto value, versioning::Decode(items->value()));
@@ -65,7 +86,11 @@ Task<Result<admin::TreeDigest>> TreeDigestAdmin::Digest() {
       if (IsDraft(pk, ck, one.value)) {
         co_return admin::TreeDigest();
       }
-      if (shared.journal->tree()->rules()->IsDerived(pk, ck)) {
+      if (!shared.journal->tree()->rules()->IsDerived(pk, ck)) {
+        continue;
+      }
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_nameless, nameless.Holds(ck, one.value));
+      if (!is_nameless) {
         KVFS_CO_ASSIGN_OR_RETURN(const Bytes common, CommonPart(ck, one.value));
         PutLengthPrefixed(&tree, items->key());
         tree = Bytes(AsBytes(Sha256(tree + common)));

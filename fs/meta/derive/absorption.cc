@@ -20,6 +20,10 @@ bool HaveSameFamily(const pb::Inode& a, const pb::Inode& b) {
   return a.family().commit() == b.family().commit() || (!IsTied(a) && !IsTied(b));
 }
 
+Bytes DigestOf(const Subject& subject) {
+  return subject.withheld.empty() ? ContentDigest(subject.record, subject.bytes) : subject.withheld;
+}
+
 }  // namespace
 
 bool AreEqual(const Subject& a, const Subject& b) {
@@ -27,7 +31,7 @@ bool AreEqual(const Subject& a, const Subject& b) {
     return false;
   }
   return (!a.record.digest().empty() && a.record.digest() == b.record.digest()) ||
-         ContentDigest(a.record, a.bytes) == ContentDigest(b.record, b.bytes);
+         DigestOf(a) == DigestOf(b);
 }
 
 bool Absorbs(const Subject& heir, const Subject& version) {

@@ -35,8 +35,11 @@ bool AllDescendFrom(const std::vector<pb::Inode>& versions, Revision revision) {
 }
 
 std::optional<KeptAncestor> ToKept(InodeRef file, Revision revision, const client::Item& item) {
+  // A new machine has an empty value in place of one with inline bytes.
+  const auto whole = std::ranges::find_if(
+      item.siblings, [](const client::Sibling& one) { return !one.value.empty(); });
   pb::Ancestor kept;
-  if (!kept.ParseFromString(item.value())) {
+  if (whole == item.siblings.end() || !kept.ParseFromString(whole->value)) {
     return std::nullopt;
   }
   KeptAncestor ancestor{.key = {keys::DirectoryPk(file.home), item.ck},
@@ -82,8 +85,10 @@ Task<FsResult<std::optional<KeptAncestor>>> FindKeptAncestor(client::Client* cli
         ByteView rest = ByteView(item.ck).substr(prefix.size());
         if (Revision revision = 0; GetBigEndian64(&rest, &revision) && revision >= best_revision &&
                                    (revision == *common || AllDescendFrom(versions, revision))) {
-          best = ToKept(file, revision, item);
-          best_revision = revision;
+          if (std::optional<KeptAncestor> kept = ToKept(file, revision, item)) {
+            best = std::move(kept);
+            best_revision = revision;
+          }
         }
       }
     }

@@ -73,6 +73,28 @@ Task<Errno> EraseTombstone(client::Client* client, Ino directory, int64_t due_mi
   co_return Errno();
 }
 
+// The mount reclaims a deleted file by opening it, which it cannot do without its bytes. Returns
+// whether the file is of that kind. Each machine frees the chunks of a file that is forgotten.
+Task<FsResult<bool>> EraseIfWithheld(client::Client* client, InodeRef file,
+                                     const client::WorkKey* job, ChangeSet* changes) {
+  client::ItemKey key(keys::DirectoryPk(file.home), keys::Inline(file.ino));
+  const Result<std::optional<client::Item>> bytes = co_await client->Get(std::move(key));
+  KVFS_CO_RETURN_IF_ERROR(ToErrno(bytes.status()));
+  if (bytes->has_value()) {
+    co_return false;
+  }
+  const FsResult<LoadedInode> orphan = co_await LoadInode(client, file);
+  if (!orphan.ok() && orphan.error() != Errno(ENOENT)) {
+    co_return orphan.error();
+  }
+  if (!orphan.ok() || orphan->record.nlink() > 0 || !HasInlineBytes(orphan->record) ||
+      OrphanWork(orphan->record) != *job) {
+    co_return false;
+  }
+  changes->EraseRecord(*orphan);
+  co_return true;
+}
+
 }  // namespace
 
 Task<FsResult<bool>> RunCleanupJobs(client::Client* client,
@@ -85,20 +107,27 @@ Task<FsResult<bool>> RunCleanupJobs(client::Client* client,
     for (size_t count = 0; job != jobs->end() && count < kCleanupsPerCommit; ++job) {
       const auto kind = static_cast<keys::WorkKind>(job->key.kind);
       const std::optional<InodeRef> ref = keys::ParseWorkId(job->key.id);
-      if (job->visits != replication::Visits::kComplete || !ref.has_value() ||
-          (kind != keys::WorkKind::kGrave && kind != keys::WorkKind::kAncestors)) {
+      if (job->visits != replication::Visits::kComplete || !ref.has_value()) {
         continue;
       }
       size_t erased = 1;
-      if (kind == keys::WorkKind::kGrave) {
+      if (kind == keys::WorkKind::kOrphan) {
+        KVFS_CO_ASSIGN_OR_RETURN(const bool is_withheld,
+                                 co_await EraseIfWithheld(client, *ref, &job->key, &changes));
+        if (!is_withheld) {
+          continue;
+        }
+      } else if (kind == keys::WorkKind::kGrave) {
         const Errno planned =
             co_await EraseTombstone(client, ref->home, job->key.due_millis, &changes);
         KVFS_CO_RETURN_IF_ERROR(planned);
-      } else {
+      } else if (kind == keys::WorkKind::kAncestors) {
         if (!notes.has_value()) {
           KVFS_CO_ASSIGN_OR_RETURN(notes, co_await ReadOpenNotes(client));
         }
         KVFS_CO_ASSIGN_OR_RETURN(erased, co_await EraseAncestors(client, *ref, &*notes, &changes));
+      } else {
+        continue;
       }
       if (erased < kCleanupPageItems) {
         changes.EraseWork(ref->home, job->key);

@@ -1,5 +1,6 @@
-// Runs the jobs that forget removed directories and kept versions, once no concurrent change can
-// need them. Several machines may run one at the same time, since their records commute.
+// Runs the jobs that forget removed directories, kept versions and deleted files with withheld
+// bytes, once no concurrent change can need them. Several machines may run one at the same time,
+// since their records commute.
 #pragma once
 
 #include <vector>

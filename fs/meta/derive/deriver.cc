@@ -5,6 +5,7 @@
 
 #include "fs/meta/derive/cycles.h"
 #include "fs/meta/derive/file_chunks.h"
+#include "fs/meta/derive/withheld.h"
 #include "fs/meta/model/appended_lines.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
@@ -85,7 +86,7 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
   const bool existed = exists();
   workspace_->LoadLink(node, fact.link());
   NoteCompanions(node);
-  NoteChunks(node, change);
+  NoteChunks(node, change, record);
   Facts* const part = PartFor(fact, &node->facts);
   ApplyChange(change, record, part);
   if (fact.link() != 0 && part->empty()) {
@@ -107,6 +108,11 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
   }
 }
 
+void Deriver::Refresh(Node* node) {
+  node->has_new_facts = true;
+  changed_[node->facts.ref.ino] = node;
+}
+
 void Deriver::NoteCompanions(Node* file) {
   for (const InodeRef ref : CompanionsOf(file->facts)) {
     changed_[ref.ino] = workspace_->Get(ref);
@@ -114,7 +120,7 @@ void Deriver::NoteCompanions(Node* file) {
 }
 
 // Call it before the change is applied.
-void Deriver::NoteChunks(Node* file, const pb::FactChange& change) {
+void Deriver::NoteChunks(Node* file, const pb::FactChange& change, const pb::Stamp& record) {
   const InodeFacts& facts = file->facts;
   const Kind kind = change.fact().kind();
   std::vector<client::ChunkDrop> released;
@@ -128,9 +134,10 @@ void Deriver::NoteChunks(Node* file, const pb::FactChange& change) {
     }
   } else if (!change.only_removes() && !facts.is_directory() && facts.links.empty() &&
              Latest(facts.own, pb::Fact::MARK) == nullptr && kind != pb::Fact::ATTRIBUTES) {
-    // A deleted file may come back, after this machine has freed its chunks.
+    // A file without a name may get one, after this machine has freed or withheld its chunks.
     for (const pb::Fact* content : ValuesOf(facts.own, pb::Fact::CONTENT)) {
-      if (FindAnnotation(facts.own, pb::Fact::SPARE, *content) != nullptr) {
+      if (FindAnnotation(facts.own, pb::Fact::SPARE, *content) != nullptr ||
+          !IsSameRecord(content->stamp(), record)) {
         AddTopChunks(facts.ref, content->record(), &named);
       }
     }
@@ -235,6 +242,9 @@ void Deriver::Reclaim(Node* node) {
   node->view.reset();
   const InodeView& view = ViewOf(node);
   Outdate(node);
+  if (LacksBytes(node->facts)) {
+    workspace_->NoteContents(node->facts.ref, {});
+  }
   std::map<Bytes, const pb::Claim*> wanted;
   for (const pb::Claim& claim : view.claims) {
     wanted[SeatId(claim)] = &claim;

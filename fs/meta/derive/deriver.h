@@ -30,6 +30,8 @@ class Deriver {
       : workspace_(workspace), name_key_(name_key), files_(files) {}
 
   void Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp& record);
+  // Has the inode derived again, after its facts were changed in place.
+  void Refresh(Node* node);
   // Steps 1 to 3. More changes may follow.
   void Derive();
   // All steps. More changes may follow.
@@ -47,7 +49,7 @@ class Deriver {
   Node* Outdate(Node* node);
   void Release(Ino ino);
   void NoteCompanions(Node* file);
-  void NoteChunks(Node* file, const pb::FactChange& change);
+  void NoteChunks(Node* file, const pb::FactChange& change, const pb::Stamp& record);
   void NoteChunksOfCopies(Node* file);
   void NoteUnownedDirectories();
 

@@ -7,6 +7,7 @@
 #include "fs/meta/derive/old_facts.h"
 #include "fs/meta/derive/salvage.h"
 #include "fs/meta/derive/translator.h"
+#include "fs/meta/derive/withheld.h"
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/lineage.h"
@@ -118,6 +119,66 @@ std::unique_ptr<replication::TreeHistory> FilesystemRules::NewHistory(
   return std::make_unique<moments::MomentStore>(std::move(host));
 }
 
+std::unique_ptr<client::CopyFilter> FilesystemRules::NewCopyFilter() const {
+  return std::make_unique<derive::WithholdingFilter>();
+}
+
+Result<std::optional<Bytes>> FilesystemRules::Withhold(ByteView facts,
+                                                       client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(pb::FactChanges changes, ParseFacts(facts));
+  derive::Workspace workspace(tree);
+  const bool has_withheld = derive::WithholdAbsent(&changes, &workspace);
+  KVFS_RETURN_IF_ERROR(workspace.Finish().status());
+  return has_withheld ? std::optional(changes.SerializeAsString()) : std::nullopt;
+}
+
+std::optional<client::ChunkRef> FilesystemRules::FileOfBytes(ByteView pk, ByteView ck) const {
+  if (!ck.starts_with(static_cast<char>(keys::Tag::kInline))) {
+    return std::nullopt;
+  }
+  const std::optional<Ino> home = keys::HomeOfPk(pk);
+  const std::optional<Ino> ino = keys::ParseOwner(ck);
+  if (!home.has_value() || !ino.has_value()) {
+    return std::nullopt;
+  }
+  return client::ChunkRef{.home = *home, .ino = *ino};
+}
+
+Result<bool> FilesystemRules::LacksBytes(const client::ChunkRef& file,
+                                         client::TreeReader* tree) const {
+  derive::Workspace workspace(tree);
+  const bool lacks = derive::LacksBytes(workspace.Get({.ino = file.ino, .home = file.home})->facts);
+  KVFS_RETURN_IF_ERROR(workspace.Finish().status());
+  return lacks;
+}
+
+Result<Bytes> FilesystemRules::InlineBytes(const client::ChunkRef& file,
+                                           client::TreeReader* tree) const {
+  derive::Workspace workspace(tree);
+  const pb::PartRow contents =
+      derive::ContentsWithBytes(workspace.Get({.ino = file.ino, .home = file.home})->facts);
+  KVFS_RETURN_IF_ERROR(workspace.Finish().status());
+  return contents.SerializeAsString();
+}
+
+Result<client::TreeEffects> FilesystemRules::RestoreBytes(const client::ChunkRef& file,
+                                                          ByteView supplied,
+                                                          client::TreeReader* tree) const {
+  pb::PartRow contents;
+  if (!contents.ParseFromArray(supplied.data(), static_cast<int>(supplied.size()))) {
+    return Status::InvalidArgument("invalid message from a peer: malformed bytes of a file");
+  }
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::Workspace workspace(tree);
+  derive::Deriver deriver(&workspace, name_key);
+  derive::RestoreBytes(contents, workspace.Get({.ino = file.ino, .home = file.home}), &deriver);
+  deriver.Render();
+  if (clock_ != nullptr) {
+    derive::ShowArrivalTimes(std::nullopt, &workspace);
+  }
+  return workspace.Finish();
+}
+
 bool FilesystemRules::IsObsoleteItem(ByteView pk, ByteView ck) const {
   return keys::HomeOfPk(pk).has_value() && ck == keys::Moves();
 }
@@ -149,8 +210,7 @@ Result<std::vector<client::ChunkDrop>> FilesystemRules::TopChunks(uint64_t ino, 
   const bool is_alive = derive::WantsName(file);
   std::vector<client::ChunkDrop> chunks;
   for (const pb::Fact* content : derive::ValuesOf(file.own, pb::Fact::CONTENT)) {
-    if (kept != Kept::kUnlessDeleted || is_alive ||
-        derive::FindAnnotation(file.own, pb::Fact::PIN, *content) != nullptr) {
+    if (kept != Kept::kUnlessDeleted || !derive::IsDeletedContent(file, *content)) {
       derive::AddTopChunks(file.ref, content->record(), &chunks);
     }
   }
@@ -195,7 +255,7 @@ std::vector<client::ChunkRef> FilesystemRules::FilesWithChunks(ByteView key, Byt
   const auto contents = file.has_value() ? derive::ValuesOf(file->own, pb::Fact::CONTENT)
                                          : std::vector<const pb::Fact*>();
   for (const pb::Fact* content : contents) {
-    if (HasChunks(content->record())) {
+    if (HasChunks(content->record()) || !content->withheld().empty()) {
       files.push_back({.home = file->ref.home, .ino = file->ref.ino});
       if (contents.size() > 1 ||
           derive::FindAnnotation(file->own, pb::Fact::PIN, *content) != nullptr) {

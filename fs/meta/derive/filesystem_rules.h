@@ -24,6 +24,13 @@ class FilesystemRules : public client::TreeRules {
                                       client::TreeReader* tree) const override;
   std::unique_ptr<replication::TreeHistory> NewHistory(
       replication::TreeHistory::Host host) const override;
+  std::unique_ptr<client::CopyFilter> NewCopyFilter() const override;
+  Result<std::optional<Bytes>> Withhold(ByteView facts, client::TreeReader* tree) const override;
+  std::optional<client::ChunkRef> FileOfBytes(ByteView pk, ByteView ck) const override;
+  Result<bool> LacksBytes(const client::ChunkRef& file, client::TreeReader* tree) const override;
+  Result<Bytes> InlineBytes(const client::ChunkRef& file, client::TreeReader* tree) const override;
+  Result<client::TreeEffects> RestoreBytes(const client::ChunkRef& file, ByteView supplied,
+                                           client::TreeReader* tree) const override;
   bool IsObsoleteItem(ByteView pk, ByteView ck) const override;
   bool IsObsoleteJob(const client::WorkKey& job) const override;
   Result<client::TreeEffects> Import(const std::vector<client::ItemKey>& changed,

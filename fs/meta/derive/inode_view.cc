@@ -127,6 +127,7 @@ class FileViewer {
       content.pin = FindAnnotation(file_.own, pb::Fact::PIN, *value);
       content.spare = FindAnnotation(file_.own, pb::Fact::SPARE, *value);
       content.subject.bytes = value->value();
+      content.subject.withheld = value->withheld();
       content.subject.stamp = StampOf(*value);
       pb::Inode& record = content.subject.record = value->record();
       record.set_ino(file_.ref.ino);
@@ -209,6 +210,7 @@ class FileViewer {
     }
     CopyContent(winner->subject.record, &view_.self->record);
     view_.self->bytes = winner->subject.bytes;
+    view_.self->withheld = winner->subject.withheld;
     view_.self->stamp = winner->subject.stamp;
     if (ValuesOf(file_.own, pb::Fact::ATTRIBUTES).size() > 1) {
       JoinTime(view_.self->record.mutable_mtime(), winner->subject.record.mtime());

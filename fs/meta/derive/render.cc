@@ -76,7 +76,8 @@ void GiveSoleName(const pb::Seat& seat, pb::Inode* record) {
 
 void RenderSubject(const Subject& subject, pb::Inode record, Bytes ck, Items* items) {
   const Ino home = record.home();
-  if (Bytes content = ContentMark(record) + subject.bytes; !content.empty()) {
+  if (Bytes content = ContentMark(record) + subject.bytes;
+      !content.empty() && subject.withheld.empty()) {
     (*items)[ItemOf(home, keys::Inline(record.ino()))] = std::move(content);
   }
   for (const auto& [name, value] : subject.xattrs) {

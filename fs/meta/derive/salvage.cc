@@ -25,6 +25,7 @@ void AddContent(const Subject& file, pb::FactChanges::OfInode* inode) {
   pb::Fact* const content = AddFact(Register(pb::Fact::CONTENT), inode);
   *content->mutable_record() = ContentPart(file.record);
   content->set_value(file.bytes);
+  content->set_withheld(file.withheld);
   // Replacing a value that is gone makes each machine look for the chunks (IsPlainWrite).
   *inode->mutable_changes()->rbegin()->add_replaces() = ToProto(file.stamp);
 }

@@ -15,6 +15,7 @@ using Xattrs = std::map<Bytes, Bytes>;
 struct Subject {
   pb::Inode record;  // without links
   Bytes bytes;       // inline content, a patch, or the target of a symlink
+  Bytes withheld;    // if not empty, the machine lacks those bytes, and this is their digest
   Xattrs xattrs;
   VersionStamp stamp;  // of the content
   Ino source = 0;      // the inode whose facts it comes from

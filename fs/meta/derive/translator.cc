@@ -213,6 +213,7 @@ class Translator {
     }
     const pb::Seat seat = found->second;
     const Subject copy = ViewOf(original).SubjectOf(ref.ino);
+    RequireBytes(copy);
     TakeContent(original, copy);
     draft_->PutAttributes(file, *operation.before);
     for (const auto& [name, value] : copy.xattrs) {
@@ -226,13 +227,21 @@ class Translator {
     GivePlace(file, seat, is_written && seat.claim().place().is_beside());
   }
 
+  // A new value made from withheld bytes would replace the one that other machines have whole.
+  void RequireBytes(const Subject& subject) {
+    if (!subject.withheld.empty()) {
+      workspace_->Fail(Status::Unavailable("this machine has not fetched the file's content yet"));
+    }
+  }
+
   // Removes a copy from its original, which is to look the same afterwards.
   void TakeContent(Node* original, const Subject& copy) {
     const InodeView view = ViewOf(original);
     for (const VersionStamp& stamp : view.absorbed) {
       const pb::Fact* const value =
           FindValue(original->facts.own, pb::Fact::CONTENT, ToProto(stamp));
-      Subject twin{.record = value->record(), .bytes = value->value()};
+      Subject twin{
+          .record = value->record(), .bytes = value->value(), .withheld = value->withheld()};
       twin.record.set_ino(original->facts.ref.ino);
       twin.record.set_mode(copy.record.mode());
       Subject heir = copy;
@@ -328,6 +337,9 @@ class Translator {
     const InodeView& view = ViewOf(file);
     const Subject shown = view.self.value_or(Subject());
     if (item.has_value() || !operation->before.has_value() || after.size() != shown.record.size()) {
+      if (!item.has_value() && HasInlineBytes(after)) {
+        RequireBytes(shown);
+      }
       const Bytes mark = ContentMark(after);
       const Bytes value = item.value_or(mark + shown.bytes);
       PutContent(file, after,

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "fs/meta/model/keys.h"
 #include "fs/meta/namespace/paths.h"
 #include "kvcore/client/api/local_replica.h"
 
@@ -13,6 +14,18 @@ constexpr size_t kMaxLostFiles = 100'000;
 constexpr int64_t kMinLossPauseMicros = 200'000;
 constexpr int64_t kPausePerLostFileMicros = 1000;
 constexpr int64_t kRetryLossMicros = 30'000'000;
+
+// Fails with kNotFound if no machine has them. This one may have withheld them while the file was
+// deleted.
+Task<Status> LocateInlineBytes(client::Client* client, const LoadedInode* file) {
+  if (!HasInlineBytes(file->record)) {
+    co_return Status::Ok();
+  }
+  std::vector<client::ItemKey> wanted;
+  wanted.emplace_back(keys::DirectoryPk(file->ref.home), keys::Inline(file->ref.ino));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await client->GetMany(std::move(wanted)));
+  co_return items.front().has_value() ? Status::Ok() : Status::NotFound("no machine has the bytes");
+}
 
 }  // namespace
 
@@ -195,7 +208,10 @@ Task<Status> LossCheck::Examine(const LoadedInode* file) {
     }
     co_return Status::Ok();
   };
-  const Status located = co_await VisitChunks(client_, file, 0, &locate_all, AbsentNodes::kRead);
+  Status located = co_await LocateInlineBytes(client_, file);
+  if (located.ok()) {
+    located = co_await VisitChunks(client_, file, 0, &locate_all, AbsentNodes::kRead);
+  }
   const bool is_only_on_absent = located.code() == Code::kUnavailable && !job_.is_stopping() &&
                                  replica_->cache()->keepers().awaits_absent;
   if (located.code() != Code::kNotFound && !is_only_on_absent) {

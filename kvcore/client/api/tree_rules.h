@@ -71,6 +71,18 @@ struct Translation {
 // Returns the values that an item had before the tree was derived, ordered by dot.
 using OldItems = std::function<Result<std::vector<Sibling>>(const ItemKey& key)>;
 
+// Takes what deleted files held out of the copy of a tree that a new machine stores. It must be
+// given all items in their order, and then all rows. Both calls return what is to be stored, and
+// fail with kCorruption if the value is malformed.
+class CopyFilter {
+ public:
+  virtual ~CopyFilter() = default;
+
+  // Returns nullopt for an item that is left out, which is never a plain one.
+  virtual Result<std::optional<Bytes>> FilterItem(ByteView pk, ByteView ck, Bytes value) = 0;
+  virtual Result<Bytes> FilterRow(ByteView key, Bytes value) = 0;
+};
+
 // Implementations read no clock, chunk or peer. Thread-safe.
 class TreeRules {
  public:
@@ -100,6 +112,22 @@ class TreeRules {
   virtual std::unique_ptr<replication::TreeHistory> NewHistory(
       replication::TreeHistory::Host host) const = 0;
 
+  // ---- Withheld bytes ----
+
+  virtual std::unique_ptr<CopyFilter> NewCopyFilter() const = 0;
+  // Returns the facts of a record that the tree already holds, without the inline bytes that the
+  // tree does not have. Returns nullopt if it has them all.
+  virtual Result<std::optional<Bytes>> Withhold(ByteView facts, TreeReader* tree) const = 0;
+  // Returns the inode and home of the file whose inline bytes an item holds, if it is of that kind.
+  virtual std::optional<ChunkRef> FileOfBytes(ByteView pk, ByteView ck) const = 0;
+  // Whether a file that is not deleted has withheld bytes.
+  virtual Result<bool> LacksBytes(const ChunkRef& file, TreeReader* tree) const = 0;
+  // Returns the file's inline bytes, for RestoreBytes() on another machine.
+  virtual Result<Bytes> InlineBytes(const ChunkRef& file, TreeReader* tree) const = 0;
+  // Returns the effects of taking those of them that the file lacks.
+  virtual Result<TreeEffects> RestoreBytes(const ChunkRef& file, ByteView supplied,
+                                           TreeReader* tree) const = 0;
+
   // ---- Converting ----
   // Whether the item or job served only the trunk and its resolver.
   virtual bool IsObsoleteItem(ByteView pk, ByteView ck) const = 0;
@@ -124,7 +152,7 @@ class TreeRules {
   virtual std::vector<ChunkDrop> ChunksBelow(const ChunkDrop& node, ByteView bytes) const = 0;
   // Whether the way down to the place `lower` leads through `upper`.
   virtual bool IsAbove(const ChunkRef& upper, const ChunkRef& lower) const = 0;
-  // Returns the inode and home of each file that may have chunks because of a row.
+  // Returns the inode and home of each file that may have chunks, or lack bytes, because of a row.
   virtual std::vector<ChunkRef> FilesWithChunks(ByteView key, ByteView value) const = 0;
 };
 

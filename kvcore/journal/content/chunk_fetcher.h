@@ -15,7 +15,7 @@ struct Received {
   // Borrows the reply, and takes its chunks.
   explicit Received(pb::FetchReply* from);
 
-  const pb::FetchReply* reply;
+  pb::FetchReply* reply;
   std::map<Bytes, pb::ChunkData> chunks;               // by id
   std::set<std::pair<uint32_t, uint32_t>> superseded;  // indexes of a record and its put
 };

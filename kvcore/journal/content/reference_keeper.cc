@@ -73,7 +73,7 @@ Result<bool> ReferenceKeeper::MayName(const client::ChunkDrop& chunk) const {
   return need != Need::kNone;
 }
 
-Task<Status> ReferenceKeeper::Refer(client::ChunkDrop chunk, bool fetches) {
+Task<Status> ReferenceKeeper::Refer(client::ChunkDrop chunk, Fetches fetches) {
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_there, shared_.journal->store()->Contains(
                                                     replication::ChunkRefKey(chunk.id, chunk.ref)));
   if (is_there) {
@@ -85,8 +85,7 @@ Task<Status> ReferenceKeeper::Refer(client::ChunkDrop chunk, bool fetches) {
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_here,
                            shared_.journal->store()->Contains(replication::ChunkDataKey(chunk.id)));
   if (!is_here) {
-    const bool is_needed = chunk.ref.level > 0 || !shared_.caches();
-    if (!fetches || !is_needed) {
+    if (fetches < (chunk.ref.level > 0 ? Fetches::kTreeNodes : Fetches::kAll)) {
       co_return Status::Ok();
     }
     co_return co_await fetcher_->FetchFromAny(std::move(wanted));
@@ -98,9 +97,7 @@ Task<Status> ReferenceKeeper::Refer(client::ChunkDrop chunk, bool fetches) {
   co_return (co_await shared_.chunks->Put(std::move(put))).status();
 }
 
-Task<Result<bool>> ReferenceKeeper::Adopt(const pb::ContentJob* job, Kept kept, bool fetches) {
-  const client::ChunkRef file{.home = job->home(), .ino = job->ino()};
-  KVFS_CO_ASSIGN_OR_RETURN(Chunks tops, shared_.journal->tree()->TopChunks(file, kept));
+Task<Result<bool>> ReferenceKeeper::Adopt(Chunks tops, Fetches fetches) {
   Status worst;
   bool has_all = true;
   for (std::vector<Chunks> open{std::move(tops)}; !open.empty() && !shared_.is_closing();) {
@@ -132,11 +129,25 @@ Task<Result<bool>> ReferenceKeeper::Adopt(const pb::ContentJob* job, Kept kept, 
 }
 
 Task<Result<bool>> ReferenceKeeper::AdoptAll(const pb::ContentJob* job, bool fetches) {
-  KVFS_CO_ASSIGN_OR_RETURN(const bool has_all, co_await Adopt(job, Kept::kAll, fetches));
-  if (has_all) {
-    co_return true;
+  const client::ChunkRef file{.home = job->home(), .ino = job->ino()};
+  const TreeStore* const tree = shared_.journal->tree();
+  KVFS_CO_ASSIGN_OR_RETURN(Chunks all, tree->TopChunks(file, Kept::kAll));
+  if (!fetches) {
+    co_return co_await Adopt(std::move(all), Fetches::kNothing);
   }
-  co_return co_await Adopt(job, Kept::kUnlessDeleted, fetches);
+  KVFS_CO_ASSIGN_OR_RETURN(Chunks needed, tree->TopChunks(file, Kept::kUnlessDeleted));
+  if (needed.size() < all.size()) {  // the others may have freed these, so none is missed
+    const Result<bool> adopted = co_await Adopt(std::move(all), Fetches::kTreeNodes);
+    KVFS_CO_RETURN_IF_ERROR(adopted.status());
+  }
+  const Fetches kinds = shared_.caches() ? Fetches::kTreeNodes : Fetches::kAll;
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_chunks, co_await Adopt(std::move(needed), kinds));
+  const Status restored = co_await inline_fetcher_->Fetch(file);
+  if (restored.code() == Code::kNotFound) {
+    co_return false;
+  }
+  KVFS_CO_RETURN_IF_ERROR(restored);
+  co_return has_chunks;
 }
 
 // What a content still names is left out with all below it, so the cost follows the difference.

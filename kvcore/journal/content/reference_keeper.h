@@ -10,13 +10,14 @@
 #include <set>
 
 #include "kvcore/journal/content/chunk_fetcher.h"
+#include "kvcore/journal/content/inline_fetcher.h"
 
 namespace kvfs::journal {
 
 class ReferenceKeeper {
  public:
-  ReferenceKeeper(const Shared& shared, ChunkFetcher* fetcher)
-      : shared_(shared), fetcher_(fetcher) {}
+  ReferenceKeeper(const Shared& shared, ChunkFetcher* fetcher, InlineFetcher* inline_fetcher)
+      : shared_(shared), fetcher_(fetcher), inline_fetcher_(inline_fetcher) {}
 
   // Goes through the content jobs once. Returns whether there were any, or why a chunk is still
   // missing. Content that no member has is no error here; its job stays, in case it comes back.
@@ -38,16 +39,17 @@ class ReferenceKeeper {
 
  private:
   using Chunks = std::vector<client::ChunkDrop>;
+  enum class Fetches : uint8_t { kNothing, kTreeNodes, kAll };
 
   // Fails with kNotFound if this node lacks the chunk.
   Result<Chunks> ChunksBelow(const client::ChunkDrop& node) const;
   Result<Need> Find(const client::ChunkDrop& wanted, const Chunks& tops) const;
-  // Adds the references to the chunks that are here. With `fetches`, also gets the others. Returns
-  // false if no reachable member has one of them.
-  Task<Result<bool>> Adopt(const pb::ContentJob* job, client::TreeRules::Kept kept, bool fetches);
-  // The same, but it does not miss the content of a deleted file, which the others have freed.
+  // Adds the references to the chunks from `tops` down that are here, or that it fetches. Returns
+  // false if no reachable member has one of the latter.
+  Task<Result<bool>> Adopt(Chunks tops, Fetches fetches);
+  // The same for all contents of a file. It fetches no data of a deleted one.
   Task<Result<bool>> AdoptAll(const pb::ContentJob* job, bool fetches);
-  Task<Status> Refer(client::ChunkDrop chunk, bool fetches);
+  Task<Status> Refer(client::ChunkDrop chunk, Fetches fetches);
   Task<Status> Release(const pb::ContentJob* job);
   Task<Result<bool>> RunJobs(bool fetches);
   // Has the waiting jobs run again if a member has come or gone, or their time is over.
@@ -55,6 +57,7 @@ class ReferenceKeeper {
 
   const Shared shared_;
   ChunkFetcher* const fetcher_;
+  InlineFetcher* const inline_fetcher_;
   // Journal::content_job_count() when all jobs had last added their references, and had ended.
   std::optional<uint64_t> adopted_at_;
   std::atomic<uint64_t> idle_at_{UINT64_MAX};

@@ -361,6 +361,10 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   if (!has_tree_) {
     co_return CopyingError();
   }
+  if (Has(copied_, dot)) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_covered, tree_.CoversPuts(*record));
+    missing = is_covered ? MissingChunks::kSkip : missing;
+  }
   const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
   Writes writes;
   if (missing == MissingChunks::kNote) {

@@ -22,7 +22,7 @@ namespace kvfs::journal {
 enum class MissingChunks : uint8_t {
   kFail,  // with kNotFound
   kNote,  // for ChunkFetcher::FetchMissing
-  kSkip,  // on a thin member
+  kSkip,  // on a thin member, and for a record that came with a copy of the tree
 };
 
 // The error of a node that has no current tree.
@@ -114,6 +114,11 @@ class Journal {
   // and takes the others without applying them again.
   Status DiscardTree();
   Status AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order);
+  // Takes the bytes that the tree does not have out of a record that came with a copy. Returns
+  // whether it is one whose chunks are left to the content jobs. Call it before storing the record.
+  Task<Result<bool>> TrimIfCopied(pb::Record* record);
+  // Stores a peer's TreeStore::InlineBytes(), as far as the file lacks them. `id` is new.
+  Task<Status> RestoreBytes(client::ChunkRef file, Bytes supplied, uint64_t id);
   // Whether the tree may lack the content of a file that a record here has kept alive. No chunk
   // may be dropped meanwhile.
   bool has_salvage() const { return has_salvage_; }

@@ -71,6 +71,45 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
   return Status::Ok();
 }
 
+// ---- Withheld bytes ----
+
+Task<Result<bool>> Journal::TrimIfCopied(pb::Record* record) {
+  if (is_tree_current_) {
+    co_return false;
+  }
+  const auto guard = co_await write_lock_.Lock();
+  if (!has_tree_) {
+    co_return CopyingError();
+  }
+  if (!Has(copied_, DotOf(*record))) {
+    co_return false;
+  }
+  KVFS_CO_RETURN_IF_ERROR(tree_.Trim(record));
+  co_return tree_.CoversPuts(*record);
+}
+
+Task<Status> Journal::RestoreBytes(client::ChunkRef file, Bytes supplied, uint64_t id) {
+  const Status admitted = co_await replication::AdmitEvenIfFull(store_, 2 * supplied.size());
+  KVFS_CO_RETURN_IF_ERROR(admitted);
+  const auto guard = co_await write_lock_.Lock();
+  if (!has_tree_) {
+    co_return CopyingError();
+  }
+  const client::RecordId as{{id, 1}, parts_.hybrid_clock->Now(parts_.clock->WallNanos())};
+  KVFS_CO_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRestore(file, supplied, as));
+  if (plan.writes.empty()) {
+    co_return Status::Ok();
+  }
+  {
+    const std::unique_lock lock(tree_mutex_);
+    // No moment is to keep the file without its bytes.
+    KVFS_CO_RETURN_IF_ERROR(
+        parts_.history->Apply(std::move(plan.writes), {}, {.follows_at_once = true}).status());
+  }
+  parts_.on_items(plan, 0, nullptr);
+  co_return Status::Ok();
+}
+
 // ---- Salvage ----
 
 Status Journal::KeepSalvage() {

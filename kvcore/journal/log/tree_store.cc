@@ -177,6 +177,25 @@ Result<std::vector<client::ChunkDrop>> TreeStore::TopChunks(const client::ChunkR
   return rules_->TopChunks(file.ino, file.home, kept, &reader);
 }
 
+Result<bool> TreeStore::LacksBytes(const client::ChunkRef& file) const {
+  Reader reader(this);
+  return rules_->LacksBytes(file, &reader);
+}
+
+Result<Bytes> TreeStore::InlineBytes(const client::ChunkRef& file) const {
+  Reader reader(this);
+  return rules_->InlineBytes(file, &reader);
+}
+
+// A chunk above level 0 has only hashes, and the machine that reclaims the file reads it.
+Result<bool> TreeStore::IsDeletedData(const client::ChunkRef& ref) const {
+  if (ref.level > 0) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto chunks, TopChunks(ref, client::TreeRules::Kept::kUnlessDeleted));
+  return chunks.empty();
+}
+
 Result<std::optional<client::Item>> TreeStore::Get(ByteView pk, ByteView ck) const {
   KVFS_ASSIGN_OR_RETURN(VersionedValue value, Read(pk, ck));
   return value.siblings.empty() ? std::nullopt : std::optional(ToItem(ck, std::move(value)));
@@ -227,6 +246,40 @@ Result<int64_t> TreeStore::NextWorkDue(int64_t after_millis) const {
   }
   KVFS_ASSIGN_OR_RETURN(const client::WorkKey next, JobOfKey(rows->key()));
   return next.due_millis;
+}
+
+// ---- Records that came with a copy ----
+
+Status TreeStore::Trim(pb::Record* record) const {
+  Reader reader(this);
+  KVFS_ASSIGN_OR_RETURN(std::optional<Bytes> facts, rules_->Withhold(record->facts(), &reader));
+  if (facts.has_value()) {
+    record->set_facts(std::move(*facts));
+    record->set_is_trimmed(true);
+  }
+  const std::unique_ptr<client::CopyFilter> filter = rules_->NewCopyFilter();
+  for (pb::KeyChange& key : *record->mutable_keys()) {
+    for (pb::ItemChange& change : *key.mutable_items()) {
+      KVFS_ASSIGN_OR_RETURN(const VersionedValue stored, Read(key.pk(), change.ck()));
+      if (!change.erase() &&
+          !std::ranges::contains(stored.siblings, change.value(), &Sibling::value)) {
+        KVFS_ASSIGN_OR_RETURN(std::optional<Bytes> value,
+                              filter->FilterItem(key.pk(), change.ck(), change.value()));
+        change.set_value(std::move(value).value_or(Bytes()));
+      }
+    }
+  }
+  return Status::Ok();
+}
+
+// A clone puts its references, without a stamp, before it has a record. No job knows of those.
+Result<bool> TreeStore::CoversPuts(const pb::Record& record) const {
+  if (record.puts().empty() || record.has_put_stamp()) {
+    return true;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto chunks,
+                        TopChunks(RefOf(record.puts(0)), client::TreeRules::Kept::kAll));
+  return !chunks.empty();
 }
 
 // ---- Planning ----
@@ -332,6 +385,14 @@ Result<TreePlan> TreeStore::PlanRestatement(ByteView salvage, pb::Record* record
   KVFS_ASSIGN_OR_RETURN(client::Translation translation, rules_->Restate(salvage, id, &reader));
   record->set_facts(std::move(translation.facts));
   return Plan(*record, std::move(translation.effects));
+}
+
+Result<TreePlan> TreeStore::PlanRestore(const client::ChunkRef& file, ByteView supplied,
+                                        const client::RecordId& id) const {
+  Reader reader(this);
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, rules_->RestoreBytes(file, supplied, &reader));
+  effects.contents.clear();  // the file has its job already
+  return PlanEffects(std::move(effects), id, {});
 }
 
 Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects) const {

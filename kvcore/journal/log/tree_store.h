@@ -52,6 +52,16 @@ class TreeStore {
   // As in TreeRules, for the file of a reference.
   Result<std::vector<client::ChunkDrop>> TopChunks(const client::ChunkRef& file,
                                                    client::TreeRules::Kept kept) const;
+  Result<bool> LacksBytes(const client::ChunkRef& file) const;
+  Result<Bytes> InlineBytes(const client::ChunkRef& file) const;
+  // Whether the reference is to data of a file that is deleted, or has no chunks any more.
+  Result<bool> IsDeletedData(const client::ChunkRef& ref) const;
+
+  // These two are for a record that came with a copy of the tree.
+  // Takes the inline bytes out of it that the tree does not have.
+  Status Trim(pb::Record* record) const;
+  // Whether the content jobs of the copy get all its chunks that are still needed.
+  Result<bool> CoversPuts(const pb::Record& record) const;
 
   // As in Client.
   Result<std::optional<client::Item>> Get(ByteView pk, ByteView ck) const;
@@ -70,6 +80,9 @@ class TreeStore {
   Result<TreePlan> PlanSalvage(const pb::Record& record) const;
   // As PlanCommit(), for the record that states one inode's salvage again.
   Result<TreePlan> PlanRestatement(ByteView salvage, pb::Record* record) const;
+  // Plans to store a peer's InlineBytes(). `id` is new.
+  Result<TreePlan> PlanRestore(const client::ChunkRef& file, ByteView supplied,
+                               const client::RecordId& id) const;
   // Plans a change of the base, as in TreeRules::Import(). `id` is new.
   Result<TreePlan> PlanImport(const std::vector<client::ItemKey>& changed,
                               const client::OldItems& before, const client::OldItems& after,

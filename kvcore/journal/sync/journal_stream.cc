@@ -194,7 +194,8 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   request.set_max_bytes(!is_probe && takes_records && shared_.is_member()
                             ? std::min(link->max_bytes.load(), shared_.max_fetch_bytes)
                             : 0);
-  request.set_omits_chunks(link->omits_chunks || is_full);
+  // After a copy of the tree, content jobs fetch those that are still needed.
+  request.set_omits_chunks(link->omits_chunks || is_full || !shared_.journal->is_tree_current());
   request.set_history(link->history.digest());
   if (!link->stashed.empty()) {
     replication::ToProto(link->horizon.ToCounts(), request.mutable_horizon());
@@ -388,14 +389,21 @@ Task<Status> JournalStream::ApplyReply(Link* link, pb::FetchReply* reply) {
 }
 
 Task<Status> JournalStream::ApplyRecord(Link* link, Received* received, int index) {
-  const pb::Record* const record = &received->reply->records(index);
+  pb::Record* const record = received->reply->mutable_records(index);
   const Frontier itself{{record->actor(), record->counter()}};
   if (!record->puts().empty() && shared_.journal->HasApplied(itself)) {
     co_return Status::Ok();
   }
   const ChunkFetcher::Source source{link->peer, link->max_bytes / kMinFetchBytes,
                                     4 * link->transfer_micros};
-  const auto fetched = co_await parts_.chunks->FetchFor(received, index, source);
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_covered, co_await shared_.journal->TrimIfCopied(record));
+  Result<ChunkFetcher::Outcome> fetched = ChunkFetcher::Outcome::kComplete;
+  if (!is_covered) {
+    fetched = co_await parts_.chunks->FetchFor(received, index, source);
+    if (fetched.ok() && record->is_trimmed()) {  // like a chunk that a later record has dropped
+      fetched = ChunkFetcher::Outcome::kGone;
+    }
+  }
   const bool has_chunks = fetched.ok() && *fetched == ChunkFetcher::Outcome::kComplete;
   if (fetched.status().code() == Code::kNoSpace && Has(link->fitting, DotOf(*record))) {
     JoinInto(&link->stash_until, link->fitting);

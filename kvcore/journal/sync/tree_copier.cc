@@ -21,6 +21,30 @@ std::unique_ptr<replication::StoreIterator> ScanTree(replication::LocalStore* st
                      replication::PrefixEnd(TablePrefix(Table::kTreeJob)));
 }
 
+// Returns what is to be stored under a key of the tree, if anything.
+Result<std::optional<Bytes>> Filtered(ByteView key, Bytes value, client::CopyFilter* filter) {
+  if (const Bytes rows = TablePrefix(Table::kTreeRow); key.starts_with(rows)) {
+    KVFS_ASSIGN_OR_RETURN(Bytes row, filter->FilterRow(key.substr(rows.size()), std::move(value)));
+    return std::optional(std::move(row));
+  }
+  if (!key.starts_with(TablePrefix(Table::kTreeItem))) {
+    return std::optional(std::move(value));
+  }
+  const auto [pk, ck] = replication::SplitItemKey(key);
+  KVFS_ASSIGN_OR_RETURN(versioning::VersionedValue item, versioning::Decode(value));
+  for (versioning::Sibling& sibling : item.siblings) {
+    KVFS_ASSIGN_OR_RETURN(std::optional<Bytes> kept,
+                          filter->FilterItem(pk, ck, std::move(sibling.value)));
+    if (!kept.has_value()) {
+      return kept;
+    }
+    sibling.value = std::move(*kept);
+  }
+  Bytes encoded;
+  versioning::Encode(item, &encoded);
+  return std::optional(std::move(encoded));
+}
+
 }  // namespace
 
 // ---- The source ----
@@ -111,7 +135,7 @@ Task<Status> TreeCopier::EraseTree() {
 }
 
 // Each file with chunks gets a content job, which fetches them.
-Task<Status> TreeCopier::StorePage(pb::TreePage* page, uint64_t copy) {
+Task<Status> TreeCopier::StorePage(pb::TreePage* page, uint64_t copy, client::CopyFilter* filter) {
   replication::LocalStore* const store = shared_.journal->store();
   const Status admitted = co_await store->Admit(page->ByteSizeLong());
   KVFS_CO_RETURN_IF_ERROR(admitted);
@@ -121,15 +145,21 @@ Task<Status> TreeCopier::StorePage(pb::TreePage* page, uint64_t copy) {
     if (!IsTreeKey(row.key())) {
       co_return Status::InvalidArgument("invalid message from a peer: no key of a tree");
     }
+    std::optional<Bytes> value = std::move(*row.mutable_value());
+    if (filter != nullptr) {
+      KVFS_CO_ASSIGN_OR_RETURN(value, Filtered(row.key(), std::move(*value), filter));
+    }
+    if (!value.has_value()) {
+      continue;
+    }
     if (row.key().starts_with(rows)) {
       const ByteView key = ByteView(row.key()).substr(rows.size());
       for (const client::ChunkRef& file :
-           shared_.journal->tree()->rules()->FilesWithChunks(key, row.value())) {
+           shared_.journal->tree()->rules()->FilesWithChunks(key, *value)) {
         writes.push_back(ContentJobWrite(file.ino, {.home = file.home}, {copy, 0}));
       }
     }
-    writes.push_back(
-        replication::WriteOf(std::move(*row.mutable_key()), std::move(*row.mutable_value())));
+    writes.push_back(replication::WriteOf(std::move(*row.mutable_key()), std::move(value)));
   }
   co_return store->Apply(std::move(writes), {}).status();
 }
@@ -162,11 +192,14 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
               "this machine has unsent changes from before its conversion, which the cluster "
               "reached without it; copy them out, and join again with an empty data directory");
   }
+  // A machine that has been in use may have renamed a deleted file, which then needs its bytes.
+  const std::unique_ptr<client::CopyFilter> filter =
+      journal->is_complete() ? nullptr : journal->tree()->rules()->NewCopyFilter();
   KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());
   KVFS_CO_RETURN_IF_ERROR(shared_.base->Retire(digest));
   Status status = co_await EraseTree();
   while (status.ok()) {
-    status = co_await StorePage(&page, request.copy());
+    status = co_await StorePage(&page, request.copy(), filter.get());
     if (!status.ok() || !page.more()) {
       break;
     }

@@ -2,7 +2,7 @@
 //
 // The node replaces its own tree by a snapshot of one peer's. Then it applies again those of its
 // stored records that the snapshot lacks, such as its unsent work; they commute with the rest. No
-// majority is needed. Thread-safe.
+// majority is needed. A new machine leaves out what deleted files held. Thread-safe.
 #pragma once
 
 #include <map>
@@ -38,7 +38,8 @@ class TreeCopier {
 
   Task<Status> EraseTree();
   Task<Result<pb::TreePage>> AskFor(env::NodeId peer, pb::TreeRequest request);
-  Task<Status> StorePage(pb::TreePage* page, uint64_t copy);
+  // `filter` may be null.
+  Task<Status> StorePage(pb::TreePage* page, uint64_t copy, client::CopyFilter* filter);
 
   const Shared shared_;
   LogSyncer* const syncer_;

@@ -155,6 +155,24 @@ std::vector<env::NodeId> ChunkRepair::Living(std::vector<env::NodeId> homes) con
   return homes;
 }
 
+Result<MissedChunks> ChunkRepair::OnlyWanted(MissedChunks missed) const {
+  if (!options_.is_wanted) {
+    return missed;
+  }
+  MissedChunks wanted;
+  for (const auto& [id, by_stamp] : missed) {
+    for (const auto& [stamp, refs] : by_stamp) {
+      for (const ChunkRef& ref : refs) {
+        KVFS_ASSIGN_OR_RETURN(const bool is_wanted, options_.is_wanted(id, ref));
+        if (is_wanted) {
+          wanted[id][stamp].push_back(ref);
+        }
+      }
+    }
+  }
+  return wanted;
+}
+
 Task<Result<ChunkRepair::MissedPage>> ChunkRepair::Missed(uint32_t partition,
                                                           std::optional<ChunkId> after,
                                                           Hears hears) {
@@ -197,7 +215,7 @@ Task<Result<ChunkRepair::MissedPage>> ChunkRepair::Missed(uint32_t partition,
   if (page.last.has_value() && page.last <= after) {
     co_return Status::InvalidArgument("invalid reply from a peer: unrequested page");
   }
-  page.chunks = FindMissed(lists, own, 1, last);
+  KVFS_CO_ASSIGN_OR_RETURN(page.chunks, OnlyWanted(FindMissed(lists, own, 1, last)));
   co_return page;
 }
 
@@ -223,7 +241,8 @@ Task<Result<bool>> ChunkRepair::RepairChunk(ChunkId id, Takes takes) {
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await ListAt(options_.self, id));
   const size_t needed = takes == Takes::kAny ? 1 : majority;
-  const MissedChunks missed = FindMissed(lists, own, needed, id);
+  KVFS_CO_ASSIGN_OR_RETURN(const MissedChunks missed,
+                           OnlyWanted(FindMissed(lists, own, needed, id)));
   const auto found = missed.find(id);
   if (found == missed.end()) {
     if (takes == Takes::kAny && holders.size() < living.size()) {

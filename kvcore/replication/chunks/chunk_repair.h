@@ -24,6 +24,8 @@ struct ChunkRepairOptions {
   int64_t call_micros = 5'000'000;
   // Who is believed to be there; the others are not asked. Empty: all are.
   std::function<bool(env::NodeId)> is_alive{};
+  // Whether to take a reference over. Empty: all are taken.
+  std::function<Result<bool>(const ChunkId&, const ChunkRef&)> is_wanted{};
 };
 
 // Which references to take over: those that so many homes hold without this one.
@@ -77,6 +79,7 @@ class ChunkRepair {
  private:
   // Those of the homes to ask.
   std::vector<env::NodeId> Living(std::vector<env::NodeId> homes) const;
+  Result<MissedChunks> OnlyWanted(MissedChunks missed) const;
   // One page.
   Task<Result<pb::ListChunksReply>> List(env::NodeId home, pb::ListChunksRequest request);
   // What a home has of the chunk; nothing but that, or nothing.

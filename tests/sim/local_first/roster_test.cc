@@ -73,6 +73,51 @@ TEST_F(Newcomer, CountsForSettlingOnAMachineThatItHasNeverMet) {
   EXPECT_TRUE(Shows(kB, "old", Chunks("ac")));
 }
 
+TEST_F(Newcomer, ForgetsDeletedFilesWhoseBytesItNeverHad) {
+  const size_t rows = CountKeys(kA, journal::Table::kTreeRow);
+  Write(kA, "small", "secret");
+  Write(kA, "large", Chunks("sssssssss"));
+  ASSERT_EQ(Try(kA, &SimFiles::WriteAt, "large", uint64_t{10}, Bytes("patch")), 0);
+  Remove(kA, "small");
+  Remove(kA, "large");
+  Invite(kA, kC);
+  Sleep(20 * kSecond);
+  EXPECT_FALSE(mounts_[kC].client->local_replica()->HasChunk(Sha256(Chunks("s"))));
+  EXPECT_GT(CountKeys(kC, journal::Table::kTreeRow), rows);
+  RunOnly({kC});
+  LockOut(kC, kA);
+  LockOut(kC, kB);
+  Sleep(kHour);
+  EXPECT_EQ(CountJobs(kC), 0U);
+  EXPECT_EQ(CountKeys(kC, journal::Table::kTreeRow), rows);
+  EXPECT_THAT(StuckJobs(kC), IsEmpty());
+}
+
+TEST_F(Newcomer, NamesAFileThatCameBackWithoutItsBytes) {
+  Write(kA, "small", "first");
+  RunOnly({kA, kB});
+  RunOnly({kB});
+  ASSERT_EQ(Try(kB, &SimFiles::Rename, std::string("small"), std::string("renamed")), 0);
+  RunOnly({kA});
+  Write(kA, "small", "second");
+  Remove(kA, "small");
+  Invite(kA, kC);
+  Sleep(20 * kSecond);
+  RunOnly({kB, kC});
+  Admit(kB, kC, Storage::kFilling);  // as if it had met A for a moment
+  Sleep(20 * kSecond);
+  EXPECT_THAT(Names(kC), ElementsAre("old", "renamed"));
+  EXPECT_THAT(Read(kC, "renamed"), StartsWith("errno"));
+  LockOut(kC, kA);
+  Sleep(60 * kSecond);
+  EXPECT_THAT(nodes_.Run(mounts_[kC].vfs->on_demand()->losses()->List())->paths,
+              ElementsAre("/renamed"));
+  LetIn(kC, kA);
+  RunOnly({kA, kB, kC});
+  EXPECT_TRUE(Shows(kB, "renamed", "second"));
+  EXPECT_TRUE(Shows(kC, "renamed", "second"));
+}
+
 TEST_F(Newcomer, GetsTheRestWhenItsInviterWasThin) {
   ASSERT_TRUE(nodes_.Run(ops::SetThin(nodes_.node(kA), true)).ok());
   RunOnly({kA, kB});
