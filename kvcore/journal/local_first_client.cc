@@ -7,6 +7,20 @@
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
+namespace {
+
+// As Journal::ReadTree(), but fails with kBusy between the parts of a record.
+template <typename Read>
+std::invoke_result_t<Read> ReadWholeTree(Journal* journal, Read read) {
+  return journal->ReadTree([&]() -> std::invoke_result_t<Read> {
+    if (journal->is_unfinished()) {
+      return Status::Busy("this machine is applying a large change");
+    }
+    return read();
+  });
+}
+
+}  // namespace
 
 LocalFirstClient::LocalFirstClient(const LocalFirstOptions& options, Replicator* replicator,
                                    std::unique_ptr<Trunk::Session> trunk)
@@ -121,7 +135,7 @@ Result<std::optional<client::Item>> LocalFirstClient::GetLocked(const client::It
 
 Result<std::vector<std::optional<client::Item>>> LocalFirstClient::ReadItems(
     const std::vector<client::ItemKey>& keys) {
-  return shared_.journal->ReadTree([&]() -> Result<std::vector<std::optional<client::Item>>> {
+  return ReadWholeTree(shared_.journal, [&]() -> Result<std::vector<std::optional<client::Item>>> {
     std::vector<std::optional<client::Item>> items;
     for (const client::ItemKey& key : keys) {
       KVFS_ASSIGN_OR_RETURN(items.emplace_back(), GetLocked(key));
@@ -133,12 +147,40 @@ Result<std::vector<std::optional<client::Item>>> LocalFirstClient::ReadItems(
 Result<client::ScanPage> LocalFirstClient::ReadRange(ByteView pk, ByteView begin, ByteView end,
                                                      uint32_t limit) {
   KVFS_RETURN_IF_ERROR(replication::CheckUserPk(pk));
-  return shared_.journal->ReadTree([&] { return tree().Scan(pk, begin, end, limit); });
+  return ReadWholeTree(shared_.journal, [&] { return tree().Scan(pk, begin, end, limit); });
+}
+
+// It does not wait for the write lock, because the cache's evictor reads while it holds that.
+Task<Status> LocalFirstClient::AwaitWholeTree() {
+  const Journal* const journal = shared_.journal;
+  const std::function<bool()> is_whole = [journal] { return !journal->is_unfinished(); };
+  while (!is_whole()) {
+    const uint64_t parts = journal->part_count();
+    (void)co_await shared_.changed->Await(is_whole, options_.cluster.timeout_micros);
+    if (!is_whole() && (journal->part_count() == parts || shared_.is_closing())) {
+      co_return Status::Unavailable("this machine has applied only a part of a large change");
+    }
+  }
+  co_return Status::Ok();
+}
+
+Task<Result<std::vector<std::optional<client::Item>>>> LocalFirstClient::ReadWhenWhole(
+    const std::vector<client::ItemKey>* keys) {
+  while (true) {
+    const Status whole = co_await AwaitWholeTree();
+    KVFS_CO_RETURN_IF_ERROR(whole);
+    if (auto items = ReadItems(*keys); items.status().code() != Code::kBusy) {
+      co_return items;
+    }
+  }
 }
 
 Task<Result<std::optional<client::Item>>> LocalFirstClient::Get(client::ItemKey key) {
   if (IsAtHand(key.pk)) {
-    co_return shared_.journal->ReadTree([&] { return GetLocked(key); });
+    auto item = ReadWholeTree(shared_.journal, [&] { return GetLocked(key); });
+    if (item.status().code() != Code::kBusy) {
+      co_return item;
+    }
   }
   std::vector<client::ItemKey> keys;
   keys.push_back(std::move(key));
@@ -159,8 +201,12 @@ Task<Result<std::vector<std::optional<client::Item>>>> LocalFirstClient::GetMany
       KVFS_CO_RETURN_IF_ERROR(confirmed);
     }
   }
-  KVFS_CO_ASSIGN_OR_RETURN(auto items, ReadItems(keys));
-  KVFS_CO_ASSIGN_OR_RETURN(std::vector<client::ChunkRef> withheld, FindWithheld(keys, items));
+  auto items = ReadItems(keys);
+  if (items.status().code() == Code::kBusy) {
+    items = co_await ReadWhenWhole(&keys);
+  }
+  KVFS_CO_RETURN_IF_ERROR(items.status());
+  KVFS_CO_ASSIGN_OR_RETURN(std::vector<client::ChunkRef> withheld, FindWithheld(keys, *items));
   if (withheld.empty()) {
     co_return items;
   }
@@ -201,7 +247,8 @@ Task<Result<std::vector<std::optional<client::Item>>>> LocalFirstClient::ReadRes
                                     " is only on unreachable nodes");
     }
   }
-  co_return ReadItems(keys);  // an item that is still absent is lost, which the caller reports
+  // An item that is still absent is lost, which the caller reports.
+  co_return co_await ReadWhenWhole(&keys);
 }
 
 Task<Result<client::ScanPage>> LocalFirstClient::Scan(Bytes pk, Bytes begin, Bytes end,
@@ -214,7 +261,13 @@ Task<Result<client::ScanPage>> LocalFirstClient::Scan(Bytes pk, Bytes begin, Byt
     const Status confirmed = co_await ConfirmIfStrong(pk);
     KVFS_CO_RETURN_IF_ERROR(confirmed);
   }
-  co_return ReadRange(pk, begin, end, limit);
+  Result<client::ScanPage> page = ReadRange(pk, begin, end, limit);
+  while (page.status().code() == Code::kBusy) {
+    const Status whole = co_await AwaitWholeTree();
+    KVFS_CO_RETURN_IF_ERROR(whole);
+    page = ReadRange(pk, begin, end, limit);
+  }
+  co_return page;
 }
 
 Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t offset,

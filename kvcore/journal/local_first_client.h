@@ -70,6 +70,9 @@ class LocalFirstClient final : public client::ForwardingClient {
   bool has_tree() const { return shared_.mode() == Mode::kLocal; }
   ExactLog* exact() { return &exact_; }
   Committer* committer() { return &committer_; }
+  // Waits while a record is applied in parts. Fails with kUnavailable if that makes no progress.
+  Task<Status> AwaitWholeTree();
+  // These two fail with kBusy during that time.
   Result<std::vector<std::optional<client::Item>>> ReadItems(
       const std::vector<client::ItemKey>& keys);
   Result<client::ScanPage> ReadRange(ByteView pk, ByteView begin, ByteView end, uint32_t limit);
@@ -83,6 +86,8 @@ class LocalFirstClient final : public client::ForwardingClient {
   const TreeStore& tree() const { return *shared_.journal->tree(); }
 
   Result<std::optional<client::Item>> GetLocked(const client::ItemKey& key);
+  Task<Result<std::vector<std::optional<client::Item>>>> ReadWhenWhole(
+      const std::vector<client::ItemKey>* keys);
   // Returns the files whose inline bytes are among the absent items because they are withheld.
   Result<std::vector<client::ChunkRef>> FindWithheld(
       const std::vector<client::ItemKey>& keys,

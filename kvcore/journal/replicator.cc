@@ -38,16 +38,16 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       changed_(parts_.clock, parts_.scheduler),
       members_(parts_.placement, parts_.partition_bits),
       history_(NewHistory()),
-      journal_(RandomActor(parts_.random),
-               {.self = parts_.self,
-                .store = parts_.store,
-                .chunks = parts_.chunks,
-                .hybrid_clock = parts_.hybrid_clock,
-                .clock = parts_.clock,
-                .scheduler = parts_.scheduler,
-                .rules = options_.rules.get(),
-                .history = history_.get(),
-                .on_items = std::bind_front(&Replicator::OnItems, this)}),
+      journal_(RandomActor(parts_.random), {.self = parts_.self,
+                                            .store = parts_.store,
+                                            .chunks = parts_.chunks,
+                                            .hybrid_clock = parts_.hybrid_clock,
+                                            .clock = parts_.clock,
+                                            .scheduler = parts_.scheduler,
+                                            .rules = options_.rules.get(),
+                                            .history = history_.get(),
+                                            .on_items = std::bind_front(&Replicator::OnItems, this),
+                                            .on_finished = [this] { changed_.Notify(); }}),
       progress_(
           parts_.self, journal_.actor(), &members_, [this] { OnProgress(); },
           [this] { return LacksContent(); }, parts_.clock),
@@ -232,8 +232,11 @@ env::BackgroundJob::Spec Replicator::UpkeepSpec() {
 // One job, because the order matters: a chunk is fetched before it is kept, and kept before the
 // drops are carried out.
 Task<env::PassResult> Replicator::RunUpkeep() {
-  if (stash_.is_applying()) {
-    const Status applied = co_await stash_.Apply({});
+  if (journal_.is_unfinished() || stash_.is_applying()) {
+    Status applied = co_await journal_.FinishRecord();
+    if (applied.ok() && stash_.is_applying()) {
+      applied = co_await stash_.Apply({});
+    }
     env::Job(parts_.jobs, kUnstashJob).Report(applied, kMaintainMicros);
   } else {
     env::Job(parts_.jobs, kUnstashJob).ReportIdle();

@@ -339,6 +339,8 @@ Task<Result<TreeReadReply>> TreeServer::Read(TreeReadRequest request, replicatio
   }
   Status status = co_await BringUpToDate(client, &request, served->is_degraded());
   KVFS_CO_RETURN_IF_ERROR(status);
+  status = co_await client->AwaitWholeTree();
+  KVFS_CO_RETURN_IF_ERROR(status);
   KVFS_CO_RETURN_IF_ERROR(CheckReadable(shared_.journal->store(), request, realm));
   std::vector<client::ItemKey> keys;
   for (const TreeReadRequest::Key& key : request.keys()) {

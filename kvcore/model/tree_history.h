@@ -21,6 +21,9 @@ struct TreeChange {
   bool is_foreign = false;              // also if that node has not named itself
   int64_t age_micros = 0;               // as in Commit
   bool follows_at_once = false;         // the state before it was never shown
+  // A large change takes several batches, and the states between them are no trees.
+  bool is_unfinished = false;  // another batch follows
+  bool continues = false;      // another has come before
 };
 
 class TreeHistory {

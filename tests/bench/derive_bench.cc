@@ -49,7 +49,13 @@ bool Measure(const std::string& directory, Scenario scenario, int files) {
   const kvfs::journal::TreeStore tree(&store, &rules, base.client()->info().name_hash_key);
   const auto apply = [&](const Record& record) {
     auto plan = tree.PlanRecord(record);
-    return plan.ok() && store.Apply(std::move(plan->writes), {}).ok();
+    for (Record head; plan.ok() && store.Apply(std::move(plan->writes), {}).ok();
+         plan = tree.PlanNextPart(&head)) {
+      if (!plan->is_unfinished) {
+        return true;
+      }
+    }
+    return false;
   };
   bool is_ok = std::ranges::all_of(late.log(), apply);
   std::chrono::duration<double> total{};

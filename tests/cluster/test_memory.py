@@ -1,5 +1,6 @@
 """A joined machine keeps no more in memory than its present work needs."""
 
+import json
 import os
 import unittest
 from pathlib import Path
@@ -53,6 +54,28 @@ class Joined(unittest.TestCase):
             return max(int(status.split("RssAnon:")[1].split()[0]) for status in statuses) / 1024
 
         eventually(lambda: self.assertLess(max(map(heap_mib, self.machines.all)), 45), seconds=180)
+
+    def test_union_of_large_directories_stays_within_the_memory(self):
+        self.start("-o", "memory=64M")
+        entries = 15_000
+
+        def peak_mib(machine):
+            daemon = json.loads((self.machines.data(machine) / "kvfs.run").read_text())["pid"]
+            with open(f"/proc/{daemon}/status") as status:
+                return next(int(line.split()[1]) >> 10 for line in status if line.startswith("VmHWM"))
+
+        for machine in self.machines.all:
+            self.machines.path(machine, f"own{machine}").mkdir()
+            for number in range(entries):
+                os.mknod(self.machines.path(machine, f"own{machine}", f"{machine}-{number}"))
+        with self.machines.apart():
+            before = max(map(peak_mib, self.machines.all))
+            for machine in self.machines.all:
+                self.machines.path(machine, f"own{machine}").rename(self.machines.path(machine, "both"))
+        self.assertLess(max(map(peak_mib, self.machines.all)), before + 64)
+        for machine in self.machines.all:
+            eventually(lambda: self.assertEqual(len(os.listdir(self.machines.path(machine, "both"))),
+                                                2 * entries))
 
     @unittest.skipIf([int(part) for part in os.uname().release.split(".")[:2]] < [6, 18],
                      "the kernel cannot be asked to evict inodes")

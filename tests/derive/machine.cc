@@ -7,7 +7,9 @@ namespace kvfs::fs::derive {
 
 class Machine::CountingRules final : public FilesystemRules {
  public:
-  explicit CountingRules(uint64_t* reads) : reads_(reads) {}
+  // The parts are tiny, so that nearly every union and quota takes several.
+  explicit CountingRules(uint64_t* reads)
+      : FilesystemRules(nullptr, /*slots_per_part=*/1), reads_(reads) {}
 
   Result<client::Translation> Translate(const std::vector<client::Txn>& txns,
                                         const client::RecordId& record,
@@ -20,6 +22,10 @@ class Machine::CountingRules final : public FilesystemRules {
     Reader reader(tree, reads_);
     return FilesystemRules::Apply(facts, record, &reader);
   }
+  Result<client::TreeEffects> ApplyNextPart(client::TreeReader* tree) const override {
+    Reader reader(tree, reads_);
+    return FilesystemRules::ApplyNextPart(&reader);
+  }
 
  private:
   struct Reader final : client::TreeReader {
@@ -31,7 +37,10 @@ class Machine::CountingRules final : public FilesystemRules {
       return base->GetRow(key);
     }
     Status ScanRows(ByteView prefix, const Visit& visit) override {
-      return base->ScanRows(prefix, [&](ByteView key, ByteView value) {
+      return ScanRowsFrom(prefix, prefix, visit);
+    }
+    Status ScanRowsFrom(ByteView prefix, ByteView first, const Visit& visit) override {
+      return base->ScanRowsFrom(prefix, first, [&](ByteView key, ByteView value) {
         ++*reads;
         return visit(key, value);
       });
@@ -163,10 +172,19 @@ bool Machine::CanReceive(const Record& record) const {
 void Machine::Receive(const Record& record) {
   ASSERT_TRUE(CanReceive(record));
   Result<journal::TreePlan> plan = tree_->PlanRecord(record);
-  ASSERT_TRUE(plan.ok()) << plan.status().message();
   std::vector<client::Change> changes;
-  for (const auto& [name, value] : plan->items) {
-    changes.push_back({.pk = name.first, .cks = {name.second}});
+  while (true) {
+    ASSERT_TRUE(plan.ok()) << plan.status().message();
+    for (const auto& [name, value] : plan->items) {
+      changes.push_back({.pk = name.first, .cks = {name.second}});
+    }
+    if (!plan->is_unfinished) {
+      break;
+    }
+    writes_ += plan->writes.size();
+    ASSERT_TRUE(store_.Apply(std::move(plan->writes), {}).ok());
+    Record head;
+    plan = tree_->PlanNextPart(&head);
   }
   Store(record, std::move(*plan));
   if (listener_) {

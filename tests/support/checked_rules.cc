@@ -64,6 +64,12 @@ Result<client::TreeEffects> CheckedRules::Apply(ByteView facts, const client::Re
   return effects;
 }
 
+Result<client::TreeEffects> CheckedRules::ApplyNextPart(client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, FilesystemRules::ApplyNextPart(tree));
+  Check(effects, tree);
+  return effects;
+}
+
 Result<client::TreeEffects> CheckedRules::Import(const std::vector<client::ItemKey>& changed,
                                                  const client::OldItems& before,
                                                  const client::OldItems& after,
@@ -83,7 +89,7 @@ void CheckedRules::Check(const client::TreeEffects& effects, client::TreeReader*
     findings_->items.insert(name);
   }
   constexpr size_t kItemsPerRecord = 30;
-  if (findings_->skipped++ < findings_->items.size() / kItemsPerRecord) {
+  if (effects.is_unfinished || findings_->skipped++ < findings_->items.size() / kItemsPerRecord) {
     return;
   }
   findings_->skipped = 0;

@@ -28,6 +28,7 @@ class CheckedRules final : public fs::FilesystemRules {
                                         client::TreeReader* tree) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
+  Result<client::TreeEffects> ApplyNextPart(client::TreeReader* tree) const override;
   Result<client::TreeEffects> Import(const std::vector<client::ItemKey>& changed,
                                      const client::OldItems& before, const client::OldItems& after,
                                      client::TreeReader* tree) const override;

@@ -71,7 +71,7 @@ Task<Result<admin::TreeDigest>> TreeDigestAdmin::Digest() {
   {
     const auto lock = shared.journal->LockTree();
     if (shared.mode() != journal::Mode::kLocal || !shared.journal->is_tree_current() ||
-        !shared.journal->is_derived() || shared.awaits_bases()) {
+        shared.journal->is_unfinished() || !shared.journal->is_derived() || shared.awaits_bases()) {
       co_return admin::TreeDigest();
     }
     items = node_->store()->Scan(table, replication::PrefixEnd(table));

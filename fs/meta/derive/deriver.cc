@@ -1,7 +1,6 @@
 #include "fs/meta/derive/deriver.h"
 
 #include <algorithm>
-#include <cassert>
 
 #include "fs/meta/derive/cycles.h"
 #include "fs/meta/derive/file_chunks.h"
@@ -52,13 +51,6 @@ Node* Deriver::Outdate(Node* node) {
   return node;
 }
 
-void Deriver::Release(Ino ino) {
-  assert(changed_.empty() && "it would keep a pointer to the node");
-  if (files_ == Files::kShelved) {
-    workspace_->Shelve(ino);
-  }
-}
-
 // ---- Facts ----
 
 void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp& record) {
@@ -70,7 +62,7 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
     return;
   }
   Node* const node = workspace_->Get(ref);
-  node->is_changed = node->has_new_facts = true;
+  node->is_changed = true;
   if (fact.kind() == pb::Fact::TIMES) {  // they decide nothing
     ApplyChange(change, record, &node->facts.own);
     Outdate(node);
@@ -108,10 +100,7 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
   }
 }
 
-void Deriver::Refresh(Node* node) {
-  node->has_new_facts = true;
-  changed_[node->facts.ref.ino] = node;
-}
+void Deriver::Refresh(Node* node) { changed_[node->facts.ref.ino] = node; }
 
 void Deriver::NoteCompanions(Node* file) {
   for (const InodeRef ref : CompanionsOf(file->facts)) {
@@ -348,18 +337,13 @@ void Deriver::Decide(SlotName name) {
       Contest({directory, slot, listing.project(), listing.is_in_trash()}, rivals);
   Items& items = slot_items_[name] = {};
   RenderSlot(name_key_, rivals, verdict, &items);
-  std::vector<Ino> decided;
   for (size_t i = 0; i < seats.size(); ++i) {
     const auto [node, seat] = seats[i];
-    decided.push_back(node->facts.ref.ino);
     const pb::Outcome& outcome = verdict.outcomes[i];
     SetOutcome(node, seat, outcome);
     if (node->facts.is_directory()) {
       Regroup(node, outcome.heir() != 0 ? outcome.heir() : node->facts.ref.ino, outcome);
     }
-  }
-  for (const Ino ino : decided) {
-    Release(ino);
   }
 }
 
@@ -378,11 +362,6 @@ void Deriver::SetOutcome(Node* node, pb::Seat* seat, pb::Outcome outcome) {
 void Deriver::Regroup(Node* directory, Ino group, const pb::Outcome& context) {
   const Ino ino = directory->facts.ref.ino;
   pb::InodeState& state = directory->state;
-  const auto reopen = [this](Ino member, Ino in) {
-    for (const Slot slot : workspace_->ClaimedSlots(member)) {
-      open_slots_.emplace(in, slot);
-    }
-  };
   if (const Ino former = state.group(); former != group) {
     state.set_group(group);
     for (const Ino one : {former, group}) {
@@ -397,7 +376,8 @@ void Deriver::Regroup(Node* directory, Ino group, const pb::Outcome& context) {
         members.Add(ino);
         std::ranges::sort(members);
       }
-      reopen(ino, one);
+      // A directory that was not shown has only the entries that this record gives it.
+      ReopenAll(ino, one, /*may_defer=*/former != 0);
     }
   } else if (group != 0 && group != ino && outdated_.contains(ino)) {
     Outdate(Directory(group));  // a member's mode counts for the union
@@ -406,10 +386,53 @@ void Deriver::Regroup(Node* directory, Ino group, const pb::Outcome& context) {
     state.set_project(context.project());
     state.set_is_in_trash(context.is_in_trash());
     for (const Ino member : state.members()) {
-      reopen(member, ino);
+      ReopenAll(member, ino, /*may_defer=*/true);
     }
   }
   directory->is_changed = true;
+}
+
+// A note can pass from a slot of one group to that of the next. So once a member is deferred, each
+// of its slots is decided for all its groups at once.
+void Deriver::ReopenAll(Ino member, Ino group, bool may_defer) {
+  pb::DeferredRow* const deferred = workspace_->GetDeferred(member);
+  if (deferred->groups().empty()) {
+    const std::vector<Slot> slots =
+        workspace_->ClaimedSlots(member, may_defer ? slots_left_ + 1 : SIZE_MAX);
+    if (!may_defer || slots.size() <= slots_left_) {
+      for (const Slot slot : slots) {
+        open_slots_.emplace(group, slot);
+      }
+      slots_left_ -= std::min(slots_left_, slots.size());
+      return;
+    }
+    slots_left_ = 0;  // it has read that many
+  }
+  if (!std::ranges::contains(deferred->groups(), group)) {
+    deferred->add_groups(group);
+  }
+  deferred->set_next_slot(0);
+}
+
+bool Deriver::Resume() {
+  const std::vector<Ino> members = workspace_->StoredDeferred(slots_left_);
+  for (auto member = members.begin(); member != members.end() && slots_left_ > 0; ++member) {
+    pb::DeferredRow* const deferred = workspace_->GetDeferred(*member);
+    const std::vector<Slot> slots =
+        workspace_->StoredSlots(*member, deferred->next_slot(), slots_left_);
+    for (const Slot slot : slots) {
+      for (const Ino group : deferred->groups()) {
+        open_slots_.emplace(group, slot);
+      }
+    }
+    if (slots.size() < slots_left_) {
+      deferred->Clear();
+    } else {
+      deferred->set_next_slot(uint64_t{slots.back()} + 1);
+    }
+    slots_left_ -= slots.size();
+  }
+  return !members.empty();
 }
 
 // ---- Step 4 ----
@@ -536,7 +559,6 @@ void Deriver::Render() {
   while ((!changes.empty() || !outdated_.empty()) && workspace_->ok()) {
     for (const auto& [ino, home] : std::exchange(outdated_, {})) {
       ReplaceNodeItems(workspace_->Get({.ino = ino, .home = home}), &changes);
-      Release(ino);
     }
     while (!changes.empty()) {
       const auto change = changes.extract(changes.begin());

@@ -19,17 +19,14 @@ namespace kvfs::fs::derive {
 
 class Deriver {
  public:
-  // What becomes of a file that a step is done with.
-  enum class Files : uint8_t {
-    kKept,  // for a caller that looks at the nodes afterwards
-    kShelved,
-  };
-
-  // Borrows `workspace`.
-  Deriver(Workspace* workspace, const SipHashKey& name_key, Files files = Files::kKept)
-      : workspace_(workspace), name_key_(name_key), files_(files) {}
+  // Borrows `workspace`. A union or a quota has all slots of a directory decided again. Beyond
+  // `max_slots` of those, the rest is deferred to the Resume() of later derivers.
+  Deriver(Workspace* workspace, const SipHashKey& name_key, size_t max_slots = kAllSlots)
+      : workspace_(workspace), name_key_(name_key), slots_left_(max_slots) {}
 
   void Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp& record);
+  // Opens the next deferred slots, in a fresh workspace. Returns false if there are none.
+  bool Resume();
   // Has the inode derived again, after its facts were changed in place.
   void Refresh(Node* node);
   // Steps 1 to 3. More changes may follow.
@@ -42,12 +39,12 @@ class Deriver {
   Slot SlotOfName(ByteView name) const { return SlotOf(name_key_, name); }
 
  private:
+  static constexpr size_t kAllSlots = SIZE_MAX / 2;
   using SlotName = std::pair<Ino, Slot>;
 
   Node* Directory(Ino ino) { return workspace_->Get(DirectoryRef(ino)); }
   // Notes that the node's items must be rendered again, and returns it.
   Node* Outdate(Node* node);
-  void Release(Ino ino);
   void NoteCompanions(Node* file);
   void NoteChunks(Node* file, const pb::FactChange& change, const pb::Stamp& record);
   void NoteChunksOfCopies(Node* file);
@@ -64,6 +61,8 @@ class Deriver {
   void SetOutcome(Node* node, pb::Seat* seat, pb::Outcome outcome);
   // Has `group` list the directory's entries, and pass `context` on to them if it is its own.
   void Regroup(Node* directory, Ino group, const pb::Outcome& context);
+  // Opens all slots of `member` in `group`, or defers them.
+  void ReopenAll(Ino member, Ino group, bool may_defer);
 
   Items RenderNode(Node* node);
   void CountLosses(Node* file, Items* items);
@@ -74,7 +73,7 @@ class Deriver {
 
   Workspace* const workspace_;
   const SipHashKey name_key_;
-  const Files files_;
+  size_t slots_left_;
 
   // What each step has left to do.
   std::set<Ino> moved_;

@@ -65,7 +65,7 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   const pb::Stamp stamp = derive::ToProto({record.time, record.dot});
   derive::Workspace workspace(tree);
   KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
-  derive::Deriver deriver(&workspace, name_key, derive::Deriver::Files::kShelved);
+  derive::Deriver deriver(&workspace, name_key, slots_per_part_);
   client::Salvage salvage;
   for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
     if (derive::ForgetsInodeInUse(inode, &workspace)) {
@@ -83,6 +83,20 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   }
   KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, workspace.Finish());
   effects.salvage = std::move(salvage);
+  return effects;
+}
+
+Result<client::TreeEffects> FilesystemRules::ApplyNextPart(client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::Workspace workspace(tree);
+  derive::Deriver deriver(&workspace, name_key, slots_per_part_);
+  const bool has_work = deriver.Resume();
+  deriver.Render();
+  if (clock_ != nullptr) {
+    derive::ShowArrivalTimes(WallTime(clock_), &workspace);
+  }
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, workspace.Finish());
+  effects.is_unfinished = has_work;  // so the last part is empty
   return effects;
 }
 

@@ -9,8 +9,10 @@ namespace kvfs::fs {
 class FilesystemRules : public client::TreeRules {
  public:
   // Borrows `clock`, for the times of arrivals (arrival_times.h). Without one, all items follow
-  // from the facts alone.
-  explicit FilesystemRules(env::Clock* clock = nullptr) : clock_(clock) {}
+  // from the facts alone. `slots_per_part` bounds the memory that a received record takes, at about
+  // 20 KiB each; it must be positive.
+  explicit FilesystemRules(env::Clock* clock = nullptr, size_t slots_per_part = 512)
+      : clock_(clock), slots_per_part_(slots_per_part) {}
 
   bool IsDerived(ByteView pk, ByteView ck) const override;
   bool IsExact(ByteView pk, ByteView ck) const override;
@@ -19,6 +21,7 @@ class FilesystemRules : public client::TreeRules {
                                         client::TreeReader* tree) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
+  Result<client::TreeEffects> ApplyNextPart(client::TreeReader* tree) const override;
   Result<client::Salvage> SalvageFor(ByteView facts, client::TreeReader* tree) const override;
   Result<client::Translation> Restate(ByteView salvage, const client::RecordId& record,
                                       client::TreeReader* tree) const override;
@@ -45,6 +48,7 @@ class FilesystemRules : public client::TreeRules {
 
  private:
   env::Clock* const clock_;
+  const size_t slots_per_part_;
 };
 
 }  // namespace kvfs::fs

@@ -1,7 +1,6 @@
 #include "fs/meta/derive/workspace.h"
 
 #include <algorithm>
-#include <cassert>
 
 #include "fs/meta/model/inode_store.h"
 #include "fs/meta/model/keys.h"
@@ -11,12 +10,13 @@ namespace kvfs::fs::derive {
 namespace {
 
 enum class Row : char {
-  kInode = 'i',   // ino -> InodeRow
-  kLink = 'l',    // ino, link -> PartRow
-  kNote = 'n',    // ck -> PartRow
-  kSlot = 's',    // directory, slot -> SlotRow
-  kUndone = 'u',  // ino -> one byte
-  kXattrs = 'x',  // ino -> PartRow
+  kDeferred = 'd',  // directory -> DeferredRow
+  kInode = 'i',     // ino -> InodeRow
+  kLink = 'l',      // ino, link -> PartRow
+  kNote = 'n',      // ck -> PartRow
+  kSlot = 's',      // directory, slot -> SlotRow
+  kUndone = 'u',    // ino -> one byte
+  kXattrs = 'x',    // ino -> PartRow
 };
 
 Bytes RowKey(Row row, std::initializer_list<uint64_t> numbers = {}) {
@@ -31,21 +31,6 @@ uint64_t LastNumber(ByteView key) {
   key.remove_prefix(key.size() - std::min(key.size(), sizeof(uint64_t)));
   uint64_t number = 0;
   return GetBigEndian64(&key, &number) ? number : 0;
-}
-
-// Whether the stored row, the seats and the state say all about the node.
-bool MayBeShelved(const Node& node) {
-  const bool has_one_row = !node.seats_before.empty() && node.state.far_links() == 0;
-  const bool has_link_items = std::max(node.names_before, node.state.names()) > 1;
-  return !node.facts.is_directory() && !node.has_new_facts && has_one_row && !has_link_items &&
-         node.link_items.empty();
-}
-
-pb::InodeRow ParseShelved(const Bytes& shelved) {
-  pb::InodeRow row;
-  [[maybe_unused]] const bool is_parsed = row.ParseFromString(shelved);
-  assert(is_parsed && "it has never left the memory");
-  return row;
 }
 
 }  // namespace
@@ -114,49 +99,7 @@ Node* Workspace::Get(InodeRef ref) {
     LoadLink(node, link);
   }
   LoadFirstLink(node);
-  Unshelve(node);
   return Get(ref);
-}
-
-void Workspace::Shelve(Ino ino) {
-  const auto at = nodes_.find(ino);
-  if (at == nodes_.end() || !MayBeShelved(at->second)) {
-    return;
-  }
-  Node& file = at->second;
-  if (file.is_changed) {
-    pb::InodeRow row;
-    row.set_home(file.facts.ref.home);
-    row.mutable_state()->Swap(&file.state);
-    for (auto& [id, seat] : file.seats) {
-      *row.mutable_own()->add_seats() = std::move(seat);
-    }
-    shelved_[ino] = row.SerializeAsString();
-  }
-  Drop(file);
-}
-
-void Workspace::Drop(const Node& file) {
-  const InodeRef ref = file.facts.ref;
-  nodes_.erase(ref.ino);
-  rows_before_.erase(RowKey(Row::kInode, {ref.ino}));
-  items_before_.erase(ItemOf(ref.home, keys::Inode(ref.ino)));
-  items_before_.erase(ItemOf(ref.home, keys::Inline(ref.ino)));
-}
-
-void Workspace::Unshelve(Node* node) {
-  const auto shelved = shelved_.extract(node->facts.ref.ino);
-  if (shelved.empty()) {
-    return;
-  }
-  pb::InodeRow row = ParseShelved(shelved.mapped());
-  node->state.Swap(row.mutable_state());
-  node->seats.clear();
-  for (pb::Seat& seat : *row.mutable_own()->mutable_seats()) {
-    const Bytes id = SeatId(seat.claim());
-    node->seats[id] = std::move(seat);
-  }
-  node->is_changed = true;
 }
 
 void Workspace::LoadLink(Node* file, uint64_t link) {
@@ -200,6 +143,33 @@ Facts* Workspace::GetNote(const Bytes& ck) {
     Read(RowKey(Row::kNote) + ck, &at->second);
   }
   return at->second.mutable_facts();
+}
+
+pb::DeferredRow* Workspace::GetDeferred(Ino directory) {
+  const auto [at, is_new] = deferred_.try_emplace(directory);
+  if (is_new) {
+    Read(RowKey(Row::kDeferred, {directory}), &at->second);
+  }
+  return &at->second;
+}
+
+std::vector<Slot> Workspace::StoredSlots(Ino directory, uint64_t first, size_t limit) {
+  std::vector<Slot> slots;
+  Fail(tree_->ScanRowsFrom(RowKey(Row::kSlot, {directory}), RowKey(Row::kSlot, {directory, first}),
+                           [&](ByteView key, ByteView) {
+                             slots.push_back(static_cast<Slot>(LastNumber(key)));
+                             return slots.size() < limit;
+                           }));
+  return slots;
+}
+
+std::vector<Ino> Workspace::StoredDeferred(size_t limit) {
+  std::vector<Ino> directories;
+  Fail(tree_->ScanRows(RowKey(Row::kDeferred), [&](ByteView key, ByteView) {
+    directories.push_back(LastNumber(key));
+    return directories.size() < limit;
+  }));
+  return directories;
 }
 
 std::vector<Slot> Workspace::ClaimedSlots(Ino directory, size_t limit) {
@@ -382,18 +352,12 @@ Result<client::TreeEffects> Workspace::Finish() {
       Save(&node);
     }
   }
-  while (!slots_.empty()) {
-    const auto slot = slots_.extract(slots_.begin());
-    const Bytes key = RowKey(Row::kSlot, {slot.key().first, slot.key().second});
-    Write(key, slot.mapped().SerializeAsString());
-    rows_before_.erase(key);
+  for (const auto& [name, row] : slots_) {
+    Write(RowKey(Row::kSlot, {name.first, name.second}), row.SerializeAsString());
   }
-  while (!shelved_.empty() && ok()) {
-    const auto& [ino, shelved] = *shelved_.begin();
-    const InodeRef ref{.ino = ino, .home = ParseShelved(shelved).home()};
-    Node* const file = Get(ref);
-    Save(file);
-    Drop(*file);
+  for (const auto& [directory, row] : deferred_) {
+    Write(RowKey(Row::kDeferred, {directory}), row.SerializeAsString());
+    effects_.is_unfinished |= !row.groups().empty();
   }
   for (const auto& [ck, row] : notes_) {
     Write(RowKey(Row::kNote) + ck, row.SerializeAsString());

@@ -26,7 +26,6 @@ struct Node {
   uint64_t names_before = 0;
   bool has_items = false;  // it had a row, or has been rendered
   bool is_changed = false;
-  bool has_new_facts = false;
 
   std::set<uint64_t> known_links;  // that have been looked for
   std::set<uint64_t> far_links;    // those of them that have a row
@@ -36,24 +35,22 @@ class Workspace {
  public:
   explicit Workspace(client::TreeReader* tree) : tree_(tree) {}
 
-  // The pointers that these return stay valid, except after Shelve(). What is not stored comes back
-  // empty.
+  // The pointers that these return stay valid. What is not stored comes back empty.
   Node* Get(InodeRef ref);
   pb::SlotRow* GetSlot(Ino directory, Slot slot);
   Facts* GetNote(const Bytes& ck);
+  pb::DeferredRow* GetDeferred(Ino directory);
 
   void LoadLink(Node* file, uint64_t link);
   void LoadFirstLink(Node* file);
   void LoadAllLinks(Node* file);
-  std::map<Ino, Node>& nodes() { return nodes_; }  // without the shelved ones
-
-  // Frees the memory of a file whose facts are as they are stored, if it has at most one name.
-  // Get() reads it again. A union changes the outcome of all entries of a directory, and a decoded
-  // file takes fifty times the memory of its outcome.
-  void Shelve(Ino ino);
+  std::map<Ino, Node>& nodes() { return nodes_; }
 
   // Returns the slots of a directory that have claims, or at most `limit` of them.
   std::vector<Slot> ClaimedSlots(Ino directory, size_t limit = SIZE_MAX);
+  // These two ignore the changes in memory, and return at most `limit` in ascending order.
+  std::vector<Slot> StoredSlots(Ino directory, uint64_t first, size_t limit);
+  std::vector<Ino> StoredDeferred(size_t limit);
   // Returns the directories that do not have their first place.
   std::set<Ino> Undone();
 
@@ -74,8 +71,6 @@ class Workspace {
  private:
   template <typename Message>
   bool Read(const Bytes& key, Message* message);
-  void Unshelve(Node* node);
-  void Drop(const Node& file);
   void AddPart(Node* node, pb::PartRow* part, Facts* facts);
   // Loads the links that have rows, in ascending order, until `is_done` says so.
   void LoadFarLinks(Node* file, const std::function<bool(uint64_t)>& is_done);
@@ -89,7 +84,7 @@ class Workspace {
   client::TreeReader* const tree_;
   Status status_;
   std::map<Ino, Node> nodes_;
-  std::map<Ino, Bytes> shelved_;  // InodeRows without facts, of the files that have changed
+  std::map<Ino, pb::DeferredRow> deferred_;
   std::map<std::pair<Ino, Slot>, pb::SlotRow> slots_;
   std::map<Bytes, pb::PartRow> notes_;
   std::map<Bytes, Bytes> rows_before_;

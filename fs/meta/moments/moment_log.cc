@@ -133,6 +133,10 @@ bool MomentLog::IsDue(int64_t at, bool merges, const BatchSaver& saver) const {
 }
 
 pb::Moment& MomentLog::Take(int64_t at) {
+  if (is_unfinished_ && !moments_.empty()) {  // the latest moment is the last state that was shown
+    unsaved_.insert(moments_.rbegin()->first);
+    return moments_.rbegin()->second;
+  }
   if (!is_current_) {
     if (!moments_.empty()) {
       unsaved_.insert(moments_.rbegin()->first);  // its counts are final
@@ -161,13 +165,14 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
   const bool is_foreign = change.author != 0;
   const bool merges = is_foreign && has_own_change_ && at - foreign_at_ >= kRestMicros;
   BatchSaver saver(rows_, &changed_, &change, &writes, at, wall_at);
+  is_unfinished_ = change.continues;
   const bool is_due = is_current_ || !knows_changes_ || changed_.size() >= kMaxChangedItems ||
-                      (!change.follows_at_once && IsDue(at, merges, saver));
+                      change.is_unfinished || (!change.follows_at_once && IsDue(at, merges, saver));
   // Within a burst, a guess saves reads. After one, it would let a background job end the pause.
   const bool is_in_burst = at - state_.present().since() < kBurstMicros;
   KVFS_ASSIGN_OR_RETURN(const bool is_visible, saver.Examine(is_due || !is_in_burst));
-  if (is_visible) {
-    if (is_due) {
+  if (is_visible || change.is_unfinished) {
+    if (is_due && !change.continues) {
       Take(at).set_precedes_merge(merges);
       applied->has_grown = true;
     }
@@ -188,6 +193,7 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
     AddUnsaved(&writes);
   }
   KVFS_ASSIGN_OR_RETURN(applied->position, host_->store->Apply(std::move(writes), options));
+  is_unfinished_ = change.is_unfinished;
   unsaved_.clear();
   return Status::Ok();
 }

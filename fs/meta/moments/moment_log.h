@@ -89,6 +89,7 @@ class MomentLog {
   ChangedItems changed_;
   bool is_current_ = false;      // the latest moment equals the present
   bool knows_changes_ = false;   // `changed_` has all that differs from it
+  bool is_unfinished_ = false;   // as in the latest TreeChange
   bool has_own_change_ = false;  // since the last change by another machine
   int64_t foreign_at_ = 0;       // when that was
 };

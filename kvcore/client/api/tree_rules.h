@@ -33,6 +33,11 @@ class TreeReader {
   virtual Result<SipHashKey> NameKey() = 0;
   virtual Result<std::optional<Bytes>> GetRow(ByteView key) = 0;
   virtual Status ScanRows(ByteView prefix, const Visit& visit) = 0;
+  // The same, from the key `first` on. This version passes over the earlier rows one by one.
+  virtual Status ScanRowsFrom(ByteView prefix, ByteView first, const Visit& visit) {
+    return ScanRows(prefix,
+                    [&](ByteView key, ByteView value) { return key < first || visit(key, value); });
+  }
   virtual Result<std::optional<Bytes>> GetItem(ByteView pk, ByteView ck) = 0;
 };
 
@@ -59,7 +64,8 @@ struct TreeEffects {
   std::map<Bytes, std::optional<Bytes>> rows;
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;  // by pk and ck
   std::map<uint64_t, ContentChange> contents;                     // by inode
-  Salvage salvage;  // of the inodes that the record forgets although they are in use
+  Salvage salvage;             // of the inodes that the record forgets although they are in use
+  bool is_unfinished = false;  // the items are not to be read until ApplyNextPart() has ended
 };
 
 struct Translation {
@@ -101,6 +107,9 @@ class TreeRules {
   // had. Fails with kCorruption if the facts are malformed.
   virtual Result<TreeEffects> Apply(ByteView facts, const RecordId& record,
                                     TreeReader* tree) const = 0;
+
+  // Returns more effects of a record that changes too many items for one batch.
+  virtual Result<TreeEffects> ApplyNextPart(TreeReader* tree) const = 0;
 
   // Returns the salvage of the inodes that a record changes. Call it before the tree is replaced.
   virtual Result<Salvage> SalvageFor(ByteView facts, TreeReader* tree) const = 0;

@@ -58,6 +58,7 @@ Status CheckEntry(ByteView key, ByteView value) {
     case Table::kPending:
       return DecodePending(value).status();
     case Table::kRescued:
+    case Table::kUnfinished:
       return ParseRecord(value).status();
     case Table::kRecord: {
       KVFS_ASSIGN_OR_RETURN(const pb::Record record, ParseRecord(value));

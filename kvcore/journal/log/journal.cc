@@ -113,6 +113,8 @@ Status Journal::Load() {
   KVFS_ASSIGN_OR_RETURN(copied_, replication::DecodeCounts(copied.value_or(Bytes())));
   has_tree_ = !copied.has_value() || !copied->empty();
   is_tree_current_ = has_tree_ && CoversAll(extent_.applied, copied_);
+  KVFS_ASSIGN_OR_RETURN(const bool has_head, store_->Contains(TablePrefix(Table::kUnfinished)));
+  is_unfinished_ = has_tree_ && has_head;
   const Bytes salvage = TablePrefix(Table::kSalvage);
   const auto salvaged = store_->Scan(salvage, replication::PrefixEnd(salvage));
   has_salvage_ = salvaged->Valid();
@@ -175,8 +177,11 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
   }
   if (result.status.ok()) {
     const auto write_guard = co_await write_lock_.Lock();
+    if (is_unfinished_) {
+      result.status = co_await FinishLocked();
+    }
     const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
-    if (missing == MissingChunks::kSkip) {
+    if (result.status.ok() && missing == MissingChunks::kSkip) {
       result.status = SkipAbsent(store_, &chunks);
     }
     if (result.status.ok()) {
@@ -226,6 +231,10 @@ Task<replication::CommitResult> Journal::Draft(const replication::Commit* commit
   assert(dot.epoch != actor_);
   const auto guard = co_await write_lock_.Lock();
   replication::CommitResult result;
+  result.status = co_await FinishLocked();
+  if (!result.status.ok()) {
+    co_return result;
+  }
   *record = NewRecord(dot);
   result.status = PlanCommit(*commit, author, record, &result).status();
   record->set_bytes(0);  // they would count towards this node's own backlog
@@ -289,6 +298,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
                       const replication::ApplyOptions& options, replication::TreeChange change) {
   Writes writes = std::move(plan->writes);
   const Dot dot = DotOf(record);
+  assert(!is_unfinished_ && "a record is derived from a whole tree");
   assert(dot.counter == CountOf(extent_.applied, dot.epoch) + 1 && "records have no gaps");
   assert(CoversAll(extent_.applied, replication::FromProto(record.deps())) &&
          "a record follows its dependencies");
@@ -301,9 +311,9 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   writes.push_back(WriteOf(RecordKey(dot), record.SerializeAsString()));
   writes.push_back(
       WriteOf(NumberKey(Table::kHead, dot.epoch), EncodePair(dot.counter, record.order())));
+  change.is_unfinished = plan->is_unfinished;
   if (parts_.history->is_on()) {
-    change.author = record.node() == parts_.self ? 0 : record.node();
-    change.is_foreign = dot.epoch != actor_ && record.node() != parts_.self;
+    NoteAuthor(record, &change);
     AddChunksOf(record, &change);
   }
   const std::unique_lock tree_lock(tree_mutex_);
@@ -319,6 +329,11 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
     extent_.own_bytes = record.total_bytes();
   }
   return Status::Ok();
+}
+
+void Journal::NoteAuthor(const pb::Record& record, replication::TreeChange* change) const {
+  change->author = record.node() == parts_.self ? 0 : record.node();
+  change->is_foreign = record.actor() != actor_ && record.node() != parts_.self;
 }
 
 const Frontier& Journal::StatedBy(uint64_t actor) const {
@@ -361,6 +376,10 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   if (!has_tree_) {
     co_return CopyingError();
   }
+  if (is_unfinished_) {
+    const Status finished = co_await FinishLocked();
+    KVFS_CO_RETURN_IF_ERROR(finished);
+  }
   if (Has(copied_, dot)) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_covered, tree_.CoversPuts(*record));
     missing = is_covered ? MissingChunks::kSkip : missing;
@@ -382,6 +401,10 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   is_tree_current_ = CoversAll(extent_.applied, copied_);
   missing_count_ += lacks_chunks ? 1 : 0;
   parts_.on_items(plan, record->session(), own);
+  if (is_unfinished_) {
+    const Status finished = co_await FinishLocked();
+    KVFS_CO_RETURN_IF_ERROR(finished);
+  }
   co_return true;
 }
 

@@ -43,6 +43,7 @@ class Journal {
     // them, or null. It must not wait.
     std::function<void(const TreePlan&, uint64_t session, const replication::Commit* own)>
         on_items{};
+    std::function<void()> on_finished{};  // is_unfinished() has become false; it must not wait
   };
 
   // The records that the journal holds.
@@ -106,6 +107,12 @@ class Journal {
     const auto lock = LockTree();
     return is_tree_current_ ? read() : CopyingError();
   }
+  // Whether the items have only some effects of the latest record, and so are no tree. It changes
+  // under the lock of the tree.
+  bool is_unfinished() const { return is_unfinished_; }
+  uint64_t part_count() const { return part_count_; }  // of such records, since the start
+  // Applies the rest of that record, after a restart or a failure. Each new record does so first.
+  Task<Status> FinishRecord();
   // False from DiscardTree() to AdoptTree(), also across a restart. No record is added meanwhile.
   bool has_tree() const { return has_tree_; }
   // Whether the journal also has all records that the tree holds.
@@ -166,6 +173,10 @@ class Journal {
   Status AppendLocked(const replication::Commit& commit, const Author& author,
                       std::vector<replication::ChunkChange>* chunks,
                       replication::CommitResult* result);
+  // The same as FinishRecord(). Requires the write lock.
+  Task<Status> FinishLocked();
+  // Sets who has written the record.
+  void NoteAuthor(const pb::Record& record, replication::TreeChange* change) const;
   // Call it after each change of the tree.
   void NotePlan(const TreePlan& plan);
   const Frontier& StatedBy(uint64_t actor) const;
@@ -207,6 +218,8 @@ class Journal {
   std::shared_mutex tree_mutex_;
   std::atomic<bool> has_tree_{true};
   std::atomic<bool> is_tree_current_{true};
+  std::atomic<bool> is_unfinished_{false};
+  std::atomic<uint64_t> part_count_{0};
   std::atomic<bool> has_salvage_{false};
   std::atomic<uint64_t> content_job_count_{0};
 

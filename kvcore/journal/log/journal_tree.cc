@@ -1,6 +1,7 @@
 // Journal: what copies and the conversion do to the tree.
 #include <cassert>
 
+#include "kvcore/env/task_set.h"
 #include "kvcore/journal/log/journal.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record.h"
@@ -24,11 +25,47 @@ Result<bool> Journal::IsStrong(ByteView pk) const {
 
 void Journal::NotePlan(const TreePlan& plan) {
   has_salvage_ = has_salvage_ || plan.has_salvage;
+  is_unfinished_ = is_unfinished_ || plan.is_unfinished;
   content_job_count_ += plan.has_content_jobs ? 1 : 0;
   const auto strong = plan.items.lower_bound({kStrongKeysPk, {}});
   if (strong != plan.items.end() && strong->first.first == kStrongKeysPk) {
     may_have_strong_keys_ = true;
   }
+}
+
+// ---- Records in parts ----
+
+Task<Status> Journal::FinishRecord() {
+  const auto guard = co_await write_lock_.Lock();
+  co_return co_await FinishLocked();
+}
+
+Task<Status> Journal::FinishLocked() {
+  while (is_unfinished_) {
+    co_await env::SleepFor(parts_.scheduler, 1);  // lets other tasks have the thread
+    pb::Record head;
+    KVFS_CO_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanNextPart(&head));
+    uint64_t bytes = 0;
+    for (const replication::StoreWrite& write : plan.writes) {
+      bytes += write.key.size() + write.value.size();
+    }
+    const Status admitted = co_await replication::AdmitEvenIfFull(store_, bytes);
+    KVFS_CO_RETURN_IF_ERROR(admitted);
+    replication::TreeChange change{.is_unfinished = plan.is_unfinished, .continues = true};
+    NoteAuthor(head, &change);
+    {
+      const std::unique_lock lock(tree_mutex_);
+      KVFS_CO_RETURN_IF_ERROR(parts_.history->Apply(std::move(plan.writes), {}, change).status());
+      NotePlan(plan);
+      is_unfinished_ = plan.is_unfinished;
+    }
+    ++part_count_;
+    parts_.on_items(plan, head.session(), nullptr);
+    if (!plan.is_unfinished) {
+      parts_.on_finished();
+    }
+  }
+  co_return Status::Ok();
 }
 
 // ---- Copies ----
@@ -39,9 +76,10 @@ Status Journal::DiscardTree() {
   }
   const std::unique_lock lock(tree_mutex_);
   Writes writes{replication::WriteOf(TablePrefix(Table::kTreeCopy), Bytes()),
-                replication::WriteOf(TablePrefix(Table::kState), kIncompleteState)};
+                replication::WriteOf(TablePrefix(Table::kState), kIncompleteState),
+                replication::WriteOf(TablePrefix(Table::kUnfinished), std::nullopt)};
   KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
-  has_tree_ = is_tree_current_ = is_complete_ = false;
+  has_tree_ = is_tree_current_ = is_complete_ = is_unfinished_ = false;
   return parts_.history->Reset();
 }
 
@@ -55,8 +93,16 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
       break;
     }
     KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRecord(*record));
-    KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
-    NotePlan(plan);
+    while (true) {
+      KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+      const bool has_more = std::exchange(plan.is_unfinished, false);  // nobody reads the tree yet
+      NotePlan(plan);
+      if (!has_more) {
+        break;
+      }
+      pb::Record head;
+      KVFS_ASSIGN_OR_RETURN(plan, tree_.PlanNextPart(&head));
+    }
   }
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
   KVFS_RETURN_IF_ERROR(parts_.history->Reset());
@@ -129,6 +175,8 @@ Task<Status> Journal::RestateSalvage() {
   Bytes key = TablePrefix(Table::kSalvage);
   while (has_salvage_ && is_tree_current_) {
     const auto guard = co_await write_lock_.Lock();
+    const Status finished = co_await FinishLocked();
+    KVFS_CO_RETURN_IF_ERROR(finished);
     if (is_tree_current_) {
       KVFS_CO_RETURN_IF_ERROR(RestateNext(&key));
     }

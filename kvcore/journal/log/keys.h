@@ -30,6 +30,7 @@ enum class Table : char {
   kTreeJob = 'w',     // due, kind, id, pk, length of pk -> versioned value
   kSalvage = 'x',     // inode -> its client::Salvage, until it has been stated again
   kRescued = 'y',  // order, actor, counter -> pb::Record from a damaged store, until it is applied
+  kUnfinished = 'z',  // pb::Record without its changes, while the tree has only some of its effects
 
   // From before the conversion, which reads and erases them.
   kReceipt = 'c',   // node -> which chunks it holds

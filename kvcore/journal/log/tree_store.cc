@@ -69,7 +69,8 @@ bool Replaces(const pb::ItemChange& change, const Sibling& sibling) {
 // `job` tells the content jobs apart.
 TreePlan PlanEffects(client::TreeEffects effects, const client::RecordId& id,
                      const client::Dot& job) {
-  TreePlan plan{.writes = {}, .items = std::move(effects.items)};
+  TreePlan plan{
+      .writes = {}, .items = std::move(effects.items), .is_unfinished = effects.is_unfinished};
   for (const auto& [ino, change] : effects.contents) {
     plan.writes.push_back(ContentJobWrite(ino, change, job));
     plan.has_content_jobs = true;
@@ -145,9 +146,13 @@ class TreeStore::Reader final : public client::TreeReader {
   }
 
   Status ScanRows(ByteView prefix, const Visit& visit) override {
+    return ScanRowsFrom(prefix, prefix, visit);
+  }
+
+  Status ScanRowsFrom(ByteView prefix, ByteView first, const Visit& visit) override {
     const Bytes table = TablePrefix(Table::kTreeRow);
-    const Bytes begin = table + Bytes(prefix);
-    const auto rows = tree_->store_->Scan(begin, replication::PrefixEnd(begin));
+    const auto rows =
+        tree_->store_->Scan(table + Bytes(first), replication::PrefixEnd(table + Bytes(prefix)));
     while (rows->Valid() && visit(rows->key().substr(table.size()), rows->value())) {
       rows->Next();
     }
@@ -369,7 +374,29 @@ Result<TreePlan> TreeStore::PlanRecord(const pb::Record& record) const {
   Reader reader(this);
   const client::RecordId id{{record.actor(), record.counter()}, record.time()};
   KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, rules_->Apply(record.facts(), id, &reader));
-  return Plan(record, std::move(effects));
+  KVFS_ASSIGN_OR_RETURN(TreePlan plan, Plan(record, std::move(effects)));
+  if (plan.is_unfinished) {
+    pb::Record head = record;
+    head.clear_facts();
+    head.clear_keys();
+    head.clear_puts();
+    head.clear_drops();
+    plan.writes.push_back(
+        replication::WriteOf(TablePrefix(Table::kUnfinished), head.SerializeAsString()));
+  }
+  return plan;
+}
+
+Result<TreePlan> TreeStore::PlanNextPart(pb::Record* head) const {
+  KVFS_ASSIGN_OR_RETURN(const Bytes stored, store_->Get(TablePrefix(Table::kUnfinished)));
+  KVFS_ASSIGN_OR_RETURN(*head, ParseRecord(stored));
+  Reader reader(this);
+  KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, rules_->ApplyNextPart(&reader));
+  KVFS_ASSIGN_OR_RETURN(TreePlan plan, Plan(*head, std::move(effects)));
+  if (!plan.is_unfinished) {
+    plan.writes.push_back(replication::WriteOf(TablePrefix(Table::kUnfinished), std::nullopt));
+  }
+  return plan;
 }
 
 Result<TreePlan> TreeStore::PlanSalvage(const pb::Record& record) const {

@@ -20,6 +20,7 @@ struct TreePlan {
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;
   bool has_content_jobs = false;
   bool has_salvage = false;
+  bool is_unfinished = false;            // as in client::TreeEffects
   int64_t first_job_millis = INT64_MAX;  // when the earliest of the new jobs is due
 };
 
@@ -76,6 +77,9 @@ class TreeStore {
                               client::CommitResult* result) const;
   // Plans another actor's record, which must follow all that its author had.
   Result<TreePlan> PlanRecord(const pb::Record& record) const;
+  // Plans the next part of the record whose plan was unfinished, also before a restart. Sets `head`
+  // to that record without its changes.
+  Result<TreePlan> PlanNextPart(pb::Record* head) const;
   // Plans to keep what the inodes of a record need, should a copy of another tree lack it.
   Result<TreePlan> PlanSalvage(const pb::Record& record) const;
   // As PlanCommit(), for the record that states one inode's salvage again.

@@ -60,7 +60,7 @@ Task<Result<pb::TreePage>> TreeCopier::Serve(env::NodeId from, pb::TreeRequest r
     }
     {
       const auto guard = co_await journal->LockWrites();
-      if (!journal->is_tree_current()) {
+      if (!journal->is_tree_current() || journal->is_unfinished()) {
         co_return Status::Unavailable("the peer is catching up itself");
       }
       snapshot.rows = ScanTree(journal->store());
