@@ -179,6 +179,25 @@ class OnDemand(unittest.TestCase):
         self.assertEqual([self.cached(name) for name in ("site/a", "site/b")], ["all,pinned", "none"])
         self.assertEqual(self.cache()["pins"], ["/site/a"])
 
+    def test_cached_files_follow_a_directory_that_is_made_anew(self):
+        ways = {
+            "removed": "rm -r $1; fill $1",
+            "moved": "mv $1 $1.old; fill $1",
+            "moved_and_removed": "mv $1 $1.old; fill $1; rm -r $1.old",
+            "swapped_in": "fill $1.new; mv $1 $1.old; mv $1.new $1; rm -r $1.old",
+            "removed_and_swapped_in": "fill $1.new; rm -r $1; mv $1.new $1",
+        }
+        fill = "fill() { mkdir -p $1/sub; for f in used unused sub/used; do noise 20K > $1/$f; done; }\n"
+        self.server(fill + "".join(f"fill {way}\n" for way in ways))
+        self.machines.converge()
+        read = "cksum " + " ".join(f"{way}/used {way}/sub/used" for way in ways)
+        self.laptop(read)
+        self.server(fill + "".join(f"set -- {way}; {script}\n" for way, script in ways.items()))
+        self.machines.converge()
+        self.machines.separate()
+        self.assertEqual(self.laptop(read), self.server(read))
+        self.assertEqual({self.cached(f"{way}/unused") for way in ways}, {"none"})
+
     def test_small_file_stays_kept_after_a_restart(self):
         self.laptop("cat media/small; echo 1 > mine")
         self.server("echo 1 > unused")

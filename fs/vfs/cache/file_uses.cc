@@ -62,6 +62,19 @@ Status FileUses::NoteOpen(const pb::Inode& file) {
   return Status::Ok();
 }
 
+Status FileUses::KeepIfWhole(const pb::Inode& file) {
+  if (Use use = UseOf(file.ino()); !use.is_kept) {
+    KVFS_ASSIGN_OR_RETURN(const uint64_t here, cache_->CountChunksOf({file.home(), file.ino()}));
+    // Each new file is empty at first, so one without chunks here must have been opened.
+    if (here > 0 && here >= file.content().data_chunks()) {
+      use.home = file.home();
+      use.is_kept = true;
+      cache_->SetUse(file.ino(), use);
+    }
+  }
+  return Status::Ok();
+}
+
 void FileUses::StopKeeping(Ino ino) {
   if (Use use = UseOf(ino); std::exchange(use.is_kept, false)) {
     cache_->SetUse(ino, use);
@@ -110,6 +123,18 @@ void FileUses::PassOn(const TreeEdits& edits, bool passes_keeping) {
   }
 }
 
+bool FileUses::Inherit(const NameChange& former, InodeRef file) {
+  // The former file may have been deleted since the caller looked.
+  Use use = UseOf(IsKept(former.inode.ino) ? former.inode.ino : KeyOf(former));
+  if (!use.is_kept || IsKept(file.ino)) {
+    return false;
+  }
+  use.home = file.home;
+  cache_->SetUse(file.ino, use);
+  cache_->SetUse(KeyOf(former), std::nullopt);
+  return true;
+}
+
 void FileUses::FollowOwn(const TreeEdits& edits, const client::Commit& commit) {
   for (const pb::Inode& file : edits.files) {
     const bool is_created =
@@ -130,15 +155,7 @@ void FileUses::FollowOwn(const TreeEdits& edits, const client::Commit& commit) {
 
 Status FileUses::FollowForeign(const TreeEdits& edits, std::vector<InodeRef>* to_fetch) {
   for (const pb::Inode& file : edits.files) {
-    if (Use use = UseOf(file.ino()); !use.is_kept) {
-      KVFS_ASSIGN_OR_RETURN(const uint64_t here, cache_->CountChunksOf({file.home(), file.ino()}));
-      // Each new file is empty at first, so one without chunks here must have been opened.
-      if (here > 0 && here >= file.content().data_chunks()) {
-        use.home = file.home();
-        use.is_kept = true;
-        cache_->SetUse(file.ino(), use);
-      }
-    }
+    KVFS_RETURN_IF_ERROR(KeepIfWhole(file));
   }
   PassOn(edits, /*passes_keeping=*/true);
   for (const pb::Inode& file : edits.files) {

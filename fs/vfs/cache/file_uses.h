@@ -16,6 +16,7 @@ namespace kvfs::fs {
 struct TreeEdits {
   std::vector<NameChange> names;
   std::vector<pb::Inode> files;
+  std::vector<NameChange> removed_directories;  // each with the name that it had
 };
 
 class FileUses {
@@ -26,11 +27,16 @@ class FileUses {
   // nothing, for any other.
   bool NoteReopen(Ino ino);
   Status NoteOpen(const pb::Inode& file);
+  // Keeps the file if reads have brought all of it here since its last open.
+  Status KeepIfWhole(const pb::Inode& file);
   // Follows a commit of this machine.
   void FollowOwn(const TreeEdits& edits, const client::Commit& commit);
   // Follows another machine's commit, while the chunks that it has replaced are still here. Appends
   // the kept files that may lack content now.
   Status FollowForeign(const TreeEdits& edits, std::vector<InodeRef>* to_fetch);
+  // Keeps `file` if the file that has or had the name `former` was kept. Returns whether that is
+  // new.
+  bool Inherit(const NameChange& former, InodeRef file);
 
   bool IsKept(Ino ino) const { return UseOf(ino).is_kept; }
   // Does the same, but first gives up a file that is larger than the cache.

@@ -20,6 +20,11 @@ void AddEdit(Ino home, ByteView ck, std::optional<ByteView> value, TreeEdits* ed
     if (Result<pb::Inode> record = DecodeInode(*value); record.ok() && S_ISREG(record->mode())) {
       edits->files.push_back(std::move(*record));
     }
+  } else if (ck == keys::Grave() && value.has_value()) {
+    if (const Result<pb::Inode> tombstone = DecodeInode(*value); tombstone.ok()) {
+      const pb::Link& link = tombstone->sole_link();
+      edits->removed_directories.push_back({link.parent(), link.name(), {home, home}});
+    }
   } else if (const std::optional<keys::DentryParts> name = keys::ParseDentry(ck)) {
     const Result<pb::Dentry> entry = value.has_value() ? DecodeDentry(*value) : pb::Dentry();
     if (entry.ok()) {
@@ -47,7 +52,7 @@ OnDemand::OnDemand(Parts parts)
       cache_(parts_.client->local_replica()->cache()),
       pins_(parts_.client, parts_.env),
       uses_(parts_.client, parts_.env.clock),
-      prefetcher_(parts_.client, parts_.env, parts_.jobs, &pins_, &uses_),
+      prefetcher_(parts_.client, parts_.env, parts_.jobs, &pins_, &uses_, &replaced_),
       losses_(parts_.client, parts_.env, parts_.jobs, &pins_),
       policy_{.is_pinned =
                   [this](client::ContentCache::File file) {
@@ -204,6 +209,7 @@ void OnDemand::OnChanges(const std::vector<client::Change>& changes) {
   if (const Status followed = uses_.FollowForeign(edits, &to_fetch); !followed.ok()) {
     env::Job(parts_.jobs, kSaveUsesJob).Report(followed, kSaveUsesMicros);
   }
+  replaced_.Follow(edits, &to_fetch);
   for (const pb::Inode& file : edits.files) {
     if (file.content().tree_depth() > 0) {
       to_fetch.push_back({file.ino(), file.home()});

@@ -74,6 +74,7 @@ class OnDemand {
   client::ContentCache* const cache_;
   PinSet pins_;
   FileUses uses_;
+  ReplacedDirectories replaced_{parts_.client, &uses_};
   Prefetcher prefetcher_;
   LossCheck losses_;
   std::function<bool(int32_t)> is_barred_;

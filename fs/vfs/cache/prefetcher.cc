@@ -16,12 +16,13 @@ constexpr int64_t kRetryPrefetchMicros = 30'000'000;
 }  // namespace
 
 Prefetcher::Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* pins,
-                       FileUses* uses)
+                       FileUses* uses, ReplacedDirectories* replaced)
     : client_(client),
       replica_(client->local_replica()),
       env_(env),
       pins_(pins),
       uses_(uses),
+      replaced_(replaced),
       window_(env.clock, env.scheduler),
       job_(env.scheduler, jobs,
            {.kind = kPrefetchJob,
@@ -155,6 +156,10 @@ Task<Status> Prefetcher::Do(Work* work) {
   if (work->awaits_incoming) {  // the files that those changes have named
     const std::lock_guard lock(mutex_);
     work->inodes.merge(work_.inodes);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto newly_kept, co_await replaced_->PassOn(job_.stop()));
+  for (const InodeRef& file : newly_kept) {
+    work->inodes.emplace(file.ino, file.home);
   }
   Status worst;
   if (work->has_pins || work->has_pin_names) {

@@ -9,6 +9,7 @@
 #include "fs/vfs/cache/content_walk.h"
 #include "fs/vfs/cache/file_uses.h"
 #include "fs/vfs/cache/pin_set.h"
+#include "fs/vfs/cache/replaced_directories.h"
 #include "kvcore/env/background_job.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/transfer_window.h"
@@ -24,7 +25,7 @@ class Prefetcher {
   };
 
   Prefetcher(client::Client* client, env::Env env, env::JobBoard* jobs, PinSet* pins,
-             FileUses* uses);
+             FileUses* uses, ReplacedDirectories* replaced);
 
   // These have a pass look at a file or tree, or at the files born in a directory.
   void Check(InodeRef ref);
@@ -69,6 +70,7 @@ class Prefetcher {
   const env::Env env_;
   PinSet* const pins_;
   FileUses* const uses_;
+  ReplacedDirectories* const replaced_;
   env::TransferWindow window_;
   env::BackgroundJob job_;
   uint64_t pin_repairs_ = 0;  // that passes have seen; only the job uses it
