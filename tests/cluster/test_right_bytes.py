@@ -171,6 +171,9 @@ class LocalFirst(OnAMount, unittest.TestCase):
             os.close(os.open("made.env", os.O_CREAT | os.O_EXCL, dir_fd=directory))
             os.rename("old.env", "new.env", src_dir_fd=directory, dst_dir_fd=directory)
             self.assertEqual(sorted(os.listdir(by_path)), ["1", "2", "made.env", "new.env"])
+            os.close(os.open(f"shared{machine}", os.O_CREAT | os.O_EXCL, dir_fd=directory))
+            os.unlink(f"shared{machine}", dir_fd=directory)
+            self.machines.converge()
             os.unlink("made.env", dir_fd=directory)
             self.assertEqual(self.on(machine, "ls d; cat d/new.env"), f"1\n2\nnew.env\n{machine}\n")
 

@@ -101,7 +101,7 @@ Task<FsResult<bool>> PrivateFiles::IsPrivate(EntryName entry, bool is_owner_only
     co_return true;
   }
   // A strong directory promises that others see a close, and git writes its final names.
-  const InodeRef directory{entry.parent, entry.parent};
+  const InodeRef directory = border_->SharedDirectory(entry.parent);
   KVFS_CO_ASSIGN_OR_RETURN(const Attr above, co_await border_->parts().names->GetAttr(directory));
   if (above.is_strong) {
     co_return false;
