@@ -80,7 +80,11 @@ class Machine::Client final : public client::ForwardingClient {
     record.set_actor(machine_->number_);
     record.set_counter(machine_->counts_[record.actor()] + 1);
     record.set_time(Now());
+    record.set_order(machine_->log_.size() + 1);
     for (const auto& [actor, count] : machine_->counts_) {
+      if (count == 0) {
+        continue;
+      }
       replication::pb::BranchCount* const dependency = record.add_deps();
       dependency->set_actor(actor);
       dependency->set_count(count);

@@ -1,4 +1,5 @@
 // A union of large directories takes several batches. Nobody sees the states between them.
+#include "fs/vfs/history/moment_client.h"
 #include "tests/sim/local_first/history_test_support.h"
 
 namespace kvfs::sim {
@@ -46,10 +47,12 @@ TEST_F(LargeUnion, RestartAppliesTheRest) {
 }
 
 TEST_F(LargeUnion, MomentTakenMeanwhileIsTheTreeBefore) {
-  const auto mark = nodes_.Run(HistoryOf(kB).MarkPresent());
+  fs::pb::MomentRequest request;
+  request.set_mark(true);
+  const auto mark = nodes_.Run(fs::history::AskMoments(mounts_[kB].client, 0, &request));
   ASSERT_TRUE(mark.ok());
   Sleep(10 * kSecond);
-  EXPECT_THAT(Rewind(kB, "/", *mark), IsEmpty());
+  EXPECT_THAT(Rewind(kB, "/", mark->wall_mark()), IsEmpty());
   EXPECT_THAT(Names(kB), ElementsAre("x", "z"));
   EXPECT_EQ(Names(kB, "x").size(), kEntries);
   EXPECT_EQ(Names(kB, "z").size(), kEntries);
