@@ -77,13 +77,15 @@ TEST_F(LocalFirst, AntiEntropyDoesNotRestoreChunkThatThePeersAreAboutToDrop) {
 }
 
 TEST_F(LocalFirst, AntiEntropySkipsChunksThatArriveDuringItsRound) {
+  Write(kA, "f", Chunks("x"));  // only the chunks of a file that exists are repaired
+  const fs::Ino file = Find(kA, "f");
   const auto put_chunks = [&](size_t machine) {
     for (uint64_t number = 0; number < 3000; ++number) {
       replication::pb::PutChunkRequest put;
       put.set_data(std::to_string(number));
       put.set_has_data(true);
       put.set_id(Bytes(AsBytes(Sha256(put.data()))));
-      *put.add_refs() = replication::ToProto({fs::kRootIno, 1000, 0, number});
+      *put.add_refs() = replication::ToProto({fs::kRootIno, file, 0, number});
       ASSERT_TRUE(nodes_.Run(nodes_.node(machine)->chunks()->Put(put)).ok());
     }
   };
