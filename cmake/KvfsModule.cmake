@@ -27,7 +27,9 @@ endif()
 target_include_directories(kvfs_flags INTERFACE ${PROJECT_SOURCE_DIR})
 # Generated code; SYSTEM, so that our warnings do not apply to it.
 target_include_directories(kvfs_flags SYSTEM INTERFACE ${PROJECT_BINARY_DIR})
-target_link_libraries(kvfs_flags INTERFACE Threads::Threads)
+# Debian's libgcc_s lacks the newer arithmetic routines, which std::format needs. Named first, the
+# compiler's static library supplies them.
+target_link_libraries(kvfs_flags INTERFACE Threads::Threads gcc)
 if(KVFS_SANITIZE)
   target_compile_options(kvfs_flags INTERFACE -fsanitize=${KVFS_SANITIZE} -fno-sanitize-recover=all)
   target_link_options(kvfs_flags INTERFACE -fsanitize=${KVFS_SANITIZE})
