@@ -70,56 +70,45 @@ void PrivateFiles::Overlay(Attr* attr) const {
 
 // ---- Beginning a hold ----
 
-Task<FsResult<bool>> PrivateFiles::MayReplaceLocalFile(EntryName entry) {
+Task<FsResult<bool>> PrivateFiles::HasLocalFile(Ino directory) {
   constexpr size_t kMaxListed = 32;  // a longer shadow is taken to have a file
-  if (const Ino shadow = border_->LocalParent(entry.parent); shadow != 0) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto entries,
-                             co_await ListEntries(shadows_->vfs(), shadow, kMaxListed));
-    const auto is_file = [](const DirEntry& one) { return one.ref.ino != one.ref.home; };
-    if (entries.size() == kMaxListed || std::ranges::any_of(entries, is_file)) {
-      co_return true;
-    }
+  const Ino shadow = border_->LocalParent(directory);
+  if (shadow == 0) {
+    co_return false;
   }
-  co_return co_await border_->IsAnyLocalFile(entry.parent, TargetsOfTemporary(entry.name));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto entries,
+                           co_await ListEntries(shadows_->vfs(), shadow, kMaxListed));
+  const auto is_file = [](const DirEntry& one) { return one.ref.ino != one.ref.home; };
+  co_return entries.size() == kMaxListed || std::ranges::any_of(entries, is_file);
 }
 
-Task<FsResult<bool>> PrivateFiles::IsPrivate(EntryName entry, bool is_owner_only) {
+Task<FsResult<bool>> PrivateFiles::IsPrivate(EntryName entry, uint32_t mode, int flags) {
   if (entry.name.starts_with(kImportPrefix)) {  // its side has been chosen
     co_return false;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool may_replace, co_await MayReplaceLocalFile(entry));
-  if (!may_replace) {
+  NewSharedFile file{.name = entry.name, .mode = mode, .flags = flags};
+  KVFS_CO_ASSIGN_OR_RETURN(file.is_beside_local_file, co_await HasLocalFile(entry.parent));
+  KVFS_CO_ASSIGN_OR_RETURN(
+      file.has_local_target,
+      co_await border_->IsAnyLocalFile(entry.parent, TargetsOfTemporary(entry.name)));
+  if (!MayBecomeLocal(file)) {
     co_return false;
   }
   // Later changes overtake a private file, which would break a repository or a database.
   KVFS_CO_ASSIGN_OR_RETURN(const Side group,
                            co_await border_->SideOfGroup(entry, /*is_directory=*/false));
-  if (group != Side::kNone) {
-    co_return false;
-  }
-  if (is_owner_only) {
-    co_return true;
-  }
-  // A strong directory promises that others see a close, and git writes its final names.
-  const InodeRef directory = border_->SharedDirectory(entry.parent);
-  KVFS_CO_ASSIGN_OR_RETURN(const Attr above, co_await border_->parts().names->GetAttr(directory));
-  if (above.is_strong) {
-    co_return false;
-  }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_in_checkout, co_await border_->IsInCheckout(entry.parent));
-  co_return !is_in_checkout;
+  co_return group == Side::kNone;
 }
 
 Task<FsResult<CreateReply>> PrivateFiles::Create(EntryName entry, uint32_t mode, int flags,
                                                  Credentials who, PathAttempt attempt) {
-  const bool is_owner_only = (mode & (S_IRWXG | S_IRWXO)) == 0;
   bool is_private = false;
   if (const std::optional<Bytes> main = groups::MainFileOf(entry.name)) {
     const EntryName database{entry.parent, *main};  // it must not arrive after its log
     const Errno shared = co_await ShareNamed(database);
     KVFS_CO_RETURN_IF_ERROR(shared);
-  } else if ((flags & (O_EXCL | O_APPEND)) == O_EXCL) {
-    KVFS_CO_ASSIGN_OR_RETURN(is_private, co_await IsPrivate(entry, is_owner_only));
+  } else if ((flags & O_EXCL) != 0) {  // spares the other calls the lookups
+    KVFS_CO_ASSIGN_OR_RETURN(is_private, co_await IsPrivate(entry, mode, flags));
   }
   KVFS_CO_ASSIGN_OR_RETURN(
       const CreateReply created,
@@ -132,11 +121,9 @@ Task<FsResult<CreateReply>> PrivateFiles::Create(EntryName entry, uint32_t mode,
       file->ino = created.attr.ino;
       file->entry = std::move(entry);
       file->node = *node;
-      file->made_micros = file->hold.grown_micros = Now();
-      file->hold.is_owner_only = is_owner_only;
+      file->made_micros = Now();
       file->writers.insert(created.open.handle);
       Add(file);
-      job_.RunIn(PrivateHold::kRestMicros);
     }
   } else if (file != nullptr) {
     const Errno noted = co_await NoteOpen(file, created.open.handle, flags);
@@ -152,14 +139,10 @@ Task<FsResult<CreateReply>> PrivateFiles::Create(EntryName entry, uint32_t mode,
 
 // Releases the handle if it fails.
 Task<Errno> PrivateFiles::NoteOpen(FilePtr file, uint64_t handle, int flags) {
-  if ((flags & O_ACCMODE) != O_RDONLY) {
+  if ((flags & O_ACCMODE) != O_RDONLY) {  // a script opens the result of mktemp(1) again
     const std::lock_guard lock(mutex_);
-    // A script opens the result of mktemp(1) again. A log that is reopened for each line must
-    // still reach the other machines.
-    if (Now() - PrivateHold::kRestMicros < file->first_closed_micros) {
-      file->writers.insert(handle);
-      file->hold.has_writer = true;
-    }
+    file->writers.insert(handle);
+    file->hold.has_writer = true;
   }
   if ((flags & O_TRUNC) == 0) {
     co_return Errno();
@@ -189,7 +172,6 @@ Task<Errno> PrivateFiles::Release(FilePtr file, uint64_t handle) {
       file->writers.erase(handle) > 0 && file->writers.empty()) {
     file->hold.has_writer = false;
     file->hold.closed_micros = Now();
-    file->first_closed_micros = std::min(file->first_closed_micros, file->hold.closed_micros);
   }
   job_.RunIn(PrivateHold::kRenameMicros);
   co_return released;
@@ -234,18 +216,8 @@ Task<Errno> PrivateFiles::NoteChange(File* file) {
   }
   const StoredHandle spool = file->spool->file();
   KVFS_CO_ASSIGN_OR_RETURN(const Attr content, co_await spool.store->PeekAttr(spool.ino));
-  bool has_grown = false;
-  {
-    const std::lock_guard lock(mutex_);
-    PrivateHold& hold = file->hold;
-    has_grown = content.size / PrivateHold::kGrowthBytes > hold.size / PrivateHold::kGrowthBytes;
-    hold.grown_micros = has_grown ? Now() : hold.grown_micros;
-    hold.size = content.size;
-    file->content = content;
-  }
-  if (has_grown && MayEnd(*file, When::kIfDue)) {
-    job_.RunIn(0);
-  }
+  const std::lock_guard lock(mutex_);
+  file->content = content;
   co_return Errno();
 }
 

@@ -9,7 +9,8 @@
 #include <mutex>
 #include <set>
 
-#include "fs/vfs/local/border_move.h"
+#include "fs/vfs/local/border.h"
+#include "fs/vfs/local/kernel_relay.h"
 #include "fs/vfs/local/private_rules.h"
 #include "fs/vfs/local/spool.h"
 #include "kvcore/env/background_job.h"
@@ -37,12 +38,11 @@ class PrivateFiles {
     int pins = 0;
     PrivateHold hold;
     std::set<uint64_t> writers;  // their handles
-    int64_t first_closed_micros = INT64_MAX;
   };
   using FilePtr = std::shared_ptr<File>;
 
-  PrivateFiles(Border* border, BorderMover* mover, KernelRelay* kernel, env::Env env,
-               env::JobBoard* jobs, ListLoader::Warn warn);
+  PrivateFiles(Border* border, KernelRelay* kernel, env::Env env, env::JobBoard* jobs,
+               ListLoader::Warn warn);
 
   // Follows the start of the local store. Finds the files that the last mount has left.
   Task<Errno> Load();
@@ -95,7 +95,7 @@ class PrivateFiles {
   // Both put the content into the shared store now, if the file is held.
   Task<Errno> Share(Ino ino);
   Task<Errno> ShareNamed(EntryName entry);
-  // Waits for the files that are held now, except for temporary files that stay open.
+  // Waits for the files that are held now, except for those that stay in use.
   Task<Errno> AwaitShared();
 
  private:
@@ -107,8 +107,8 @@ class PrivateFiles {
   };
 
   int64_t Now() const { return env_.clock->MonotonicMicros(); }
-  Task<FsResult<bool>> IsPrivate(EntryName entry, bool is_owner_only);
-  Task<FsResult<bool>> MayReplaceLocalFile(EntryName entry);
+  Task<FsResult<bool>> IsPrivate(EntryName entry, uint32_t mode, int flags);
+  Task<FsResult<bool>> HasLocalFile(Ino directory);
   void Add(const FilePtr& file);
   std::vector<FilePtr> All() const;
   Task<FsResult<FilePtr>> FindNamed(EntryName entry);
@@ -125,8 +125,8 @@ class PrivateFiles {
   // Adds the spool to `spent`, which the caller passes to Discard().
   Task<Errno> End(FilePtr file, When when, std::vector<Spent>* spent);
   Task<Errno> Discard(std::vector<Spent> spent);
-  // Gives the content a name of its own, since its file has gone or has other content. Requires
-  // the file's mutex.
+  // Gives the content a local name of its own, since its file has gone or has other content. It may
+  // be that of a local file, so only the user can share it. Requires the file's mutex.
   Task<Errno> Rescue(File* file);
   Task<Errno> ResumeAbandoned();
   Task<Errno> Resume(Spool::Owner owner);
@@ -140,7 +140,6 @@ class PrivateFiles {
   Border* const border_;
   Vfs* const shared_;
   ShadowStore* const shadows_;
-  BorderMover* const mover_;
   KernelRelay* const kernel_;
   const env::Env env_;
   const ListLoader::Warn warn_;

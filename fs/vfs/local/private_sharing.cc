@@ -22,12 +22,11 @@ Errno FirstError(Errno first, Errno second) { return first.ok() ? second : first
 
 }  // namespace
 
-PrivateFiles::PrivateFiles(Border* border, BorderMover* mover, KernelRelay* kernel, env::Env env,
-                           env::JobBoard* jobs, ListLoader::Warn warn)
+PrivateFiles::PrivateFiles(Border* border, KernelRelay* kernel, env::Env env, env::JobBoard* jobs,
+                           ListLoader::Warn warn)
     : border_(border),
       shared_(border->parts().shared),
       shadows_(border->parts().shadows),
-      mover_(mover),
       kernel_(kernel),
       env_(env),
       warn_(std::move(warn)),
@@ -68,7 +67,8 @@ Task<Errno> PrivateFiles::End(FilePtr file, When when, std::vector<Spent>* spent
   }
   const auto guard = co_await file->mutex.Lock();
   const bool ends = MayEnd(*file, when);
-  FsResult<bool> is_copied = file->hold.size == 0;
+  const bool has_bytes = file->content.has_value() && file->content->size > 0;
+  FsResult<bool> is_copied = !has_bytes;
   if (open.ok()) {
     if (ends && file->spool != nullptr) {
       const StoredHandle target{shared_, file->ino, open->handle};
@@ -80,7 +80,7 @@ Task<Errno> PrivateFiles::End(FilePtr file, When when, std::vector<Spent>* spent
   if (!ends || !is_copied.ok()) {
     co_return ends ? is_copied.error() : Errno();
   }
-  if (!*is_copied && file->hold.size > 0) {
+  if (!*is_copied && has_bytes) {
     co_return co_await Rescue(file.get());
   }
   const FsResult<Attr> filled = co_await shared_->PeekAttr(file->ino);
@@ -147,13 +147,10 @@ Task<Errno> PrivateFiles::Rescue(File* file) {
     kernel->ForgetName(place.parent, place.name);
   });
   const Errno closed = co_await spool->Close();
-  // After a crash, the file may be missing because it had just become a machine-local one.
-  bool is_shared = false;
-  if (file->node != nullptr && place.parent == file->entry.parent) {
-    is_shared = (co_await mover_->Cross(place, Side::kShared, /*is_dry_run=*/false)).ok();
-  }
-  warn_("a new file was changed or removed before its content was shared; the content is in " +
-        place.name + (is_shared ? " beside it" : "; see `kvfs local list`"));
+  warn_(
+      "a temporary file was changed or removed before its content was shared; the content stays "
+      "on this machine as " +
+      place.name + "; see `kvfs local list`");
   co_return closed;
 }
 
@@ -179,18 +176,20 @@ Task<Errno> PrivateFiles::ShareNamed(EntryName entry) {
 
 // It ends no hold of a closed file early, or it would send the temporary file of a concurrent save.
 Task<Errno> PrivateFiles::AwaitShared() {
-  const int64_t wanted = Now() + PrivateHold::kRenameMicros;
+  // The kernel reports a close late, so an open file is waited for too.
+  const int64_t closed_by = Now() + PrivateHold::kRenameMicros;
+  const auto is_awaited = [&](const File& file) {
+    const std::optional<int64_t> end = EndOf(file);
+    // A script that opens its file again and again must not keep the caller waiting.
+    return end.has_value() ? *end <= closed_by + PrivateHold::kRenameMicros : Now() < closed_by;
+  };
   std::vector<FilePtr> files = All();
   {
     const std::lock_guard lock(mutex_);
     std::erase_if(files, [](const FilePtr& file) { return !file->content.has_value(); });
-    for (const FilePtr& file : files) {
-      file->hold.wanted_micros = std::min(file->hold.wanted_micros, wanted);
-    }
   }
   for (const FilePtr& file : files) {
-    // The kernel reports a close late, so an open file is waited for too.
-    while (MayEnd(*file, When::kNow) && (EndOf(*file).has_value() || Now() < wanted)) {
+    while (MayEnd(*file, When::kNow) && is_awaited(*file)) {
       if (MayEnd(*file, When::kIfDue)) {
         const Errno shared = co_await ShareAll(When::kIfDue);
         KVFS_CO_RETURN_IF_ERROR(shared);
@@ -311,7 +310,6 @@ Task<Errno> PrivateFiles::Resume(Spool::Owner owner) {
     co_return content.error();
   }
   file->content = *content;
-  file->hold.size = content->size;
   Add(file);
   co_return Errno();
 }

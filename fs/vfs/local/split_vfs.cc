@@ -24,8 +24,8 @@ Side SidePassedOn(ByteView from, ByteView to, Side side, Side exception) {
     const bool is_chosen = staged->stays_home || !staged->final_name.empty();
     return is_chosen ? side : Side::kNone;
   }
-  // An editor's backup has the content of the file.
-  if (side == Side::kLocal && to.starts_with(from) && to.substr(from.size()) == "~") {
+  // A backup has the content of the file.
+  if (side == Side::kLocal && OriginalOfBackup(to) == from) {
     return side;
   }
   // Otherwise a temporary name that was local once would keep all files made through it local.
@@ -50,7 +50,7 @@ class SplitVfsImpl final : public SplitVfs {
         moved_(this, env, &kernel_),
         mover_(this, &border_, &moved_, env, &kernel_),
         paths_(&border_, &mover_, &kernel_, env, options.shared.jobs, options.warn),
-        private_(&border_, &mover_, &kernel_, env, options.shared.jobs, options.warn),
+        private_(&border_, &kernel_, env, options.shared.jobs, options.warn),
         locks_(env.scheduler) {}
 
   LocalPaths* local_paths() override { return &paths_; }

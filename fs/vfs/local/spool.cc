@@ -5,11 +5,11 @@
 
 #include "fs/meta/model/posix.h"
 #include "fs/vfs/file/content_reader.h"
+#include "fs/vfs/local/spool_name.h"
 
 namespace kvfs::fs {
 namespace {
 
-constexpr ByteView kSpoolPrefix = "private ";
 constexpr uint64_t kSpoolBlockBytes = 1U << 20;
 
 Task<FsResult<Bytes>> ReadStoredBlock(StoredHandle file, uint64_t offset, uint64_t end) {
@@ -22,8 +22,7 @@ Task<FsResult<Bytes>> ReadStoredBlock(StoredHandle file, uint64_t offset, uint64
 }  // namespace
 
 Task<FsResult<std::shared_ptr<Spool>>> Spool::Open(Vfs* local, Owner owner, Credentials who) {
-  const Bytes name =
-      Bytes(kSpoolPrefix) + std::to_string(owner.file) + " " + std::to_string(owner.directory);
+  const Bytes name = SpoolNameStart(owner.file) + std::to_string(owner.directory);
   auto node = co_await HoldNode(local, local->Lookup(kRootIno, name));
   if (!node.ok() && node.error() == Errno(ENOENT)) {
     node = co_await HoldNode(local,

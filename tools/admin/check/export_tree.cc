@@ -12,6 +12,7 @@
 
 #include "fs/meta/model/keys.h"
 #include "fs/meta/model/names.h"
+#include "fs/vfs/local/spool_name.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/admin/check/stored_tree.h"
 #include "tools/backup/entry_files.h"
@@ -142,6 +143,24 @@ class Exporter {
                                                         : std::nullopt;
   }
 
+  // Returns the content of a private file that a crash has kept from its shared inode, or nullopt.
+  // A spool that is not taken here has no path, and so is reported and goes to lost+found.
+  std::optional<StoredTree::Version> TakeSpoolOf(const ExportSource* source,
+                                                 const StoredTree::Version& file) {
+    const Bytes start = fs::SpoolNameStart(file.ref.ino);
+    const auto found = shadows_.lower_bound(start);
+    const bool has_spool = found != shadows_.end() && found->first.starts_with(start);
+    if (source != shared_ || !has_spool || file.record.size() > 0) {
+      return std::nullopt;
+    }
+    const auto versions = local_->tree.Load(found->second);
+    if (!versions.ok()) {
+      return std::nullopt;
+    }
+    local_->seen.insert(found->second.ino);
+    return versions->front();
+  }
+
   Status FillDirectory(ExportSource* source, fs::Ino ino, ExportDirectory* directory) {
     // Local names go first: as on the mount, they prevail over shared ones.
     if (const auto shadow = ShadowOf(source, ino)) {
@@ -258,15 +277,18 @@ class Exporter {
       return Tolerate(file.error(), path);
     }
     if (S_ISREG(entry.mode())) {
+      const std::optional<StoredTree::Version> spool = TakeSpoolOf(source, version);
+      const StoredTree::Version& content = spool.has_value() ? *spool : version;
+      StoredTree& tree = spool.has_value() ? local_->tree : source->tree;
       Status written;
       Status may_go_on;
-      const fs::Errno read = source->tree.ReadData(version, [&](uint64_t offset, ByteView bytes) {
+      const fs::Errno read = tree.ReadData(content, [&](uint64_t offset, ByteView bytes) {
         counts_.bytes += bytes.size();
         written = WriteFully(file->get(), offset, bytes, Shown(path));
         may_go_on = ShowProgress();
         return written.ok() && may_go_on.ok();
       });
-      if (read.ok() && ftruncate(file->get(), static_cast<off_t>(version.record.size())) != 0) {
+      if (read.ok() && ftruncate(file->get(), static_cast<off_t>(content.record.size())) != 0) {
         written = ErrnoStatus("cannot write " + Shown(path), errno);
       }
       *file = UniqueFd();  // on some filesystems, closing sets the mtime
@@ -342,7 +364,8 @@ class Exporter {
   const ExportRequest& request_;
   ExportSource* const shared_;
   ExportSource* const local_;
-  std::map<Bytes, fs::InodeRef> shadows_;  // by name, which is the shared directory's inode number
+  // The root of the local store. A shadow's name is the shared directory's inode number.
+  std::map<Bytes, fs::InodeRef> shadows_;
   ExportDirectory top_;
   ExportDirectory lost_and_found_;  // made when it is needed
   ExportCounts counts_;
