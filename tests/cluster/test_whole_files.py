@@ -2,12 +2,42 @@
 
 import os
 import subprocess
+import threading
 import time
 import unittest
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
 from joined_machines import JoinedMachines, eventually
+
+
+class SteadyWriter:
+    """Overwrites a file, and goes on writing until the end of the `with` block."""
+
+    def __init__(self, path):
+        self.times = [time.monotonic()]
+        self.file = path.open("wb", buffering=0)
+        self.stop = threading.Event()
+        self.thread = threading.Thread(target=self.write)
+
+    def write(self):
+        while not self.stop.wait(0.05):
+            self.file.write(b"new")
+            self.times.append(time.monotonic())
+
+    def may_have_paused(self):
+        times = [*self.times, time.monotonic()]
+        return any(later - earlier > 2 for earlier, later in zip(times, times[1:]))
+
+    def __enter__(self):
+        self.file.write(b"new")
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stop.set()
+        self.thread.join()
+        self.file.close()
 
 
 class TwoMachines(unittest.TestCase):
@@ -60,6 +90,29 @@ class TwoMachines(unittest.TestCase):
                     break
                 self.assertEqual(shown, b"old")
         self.assert_arrives(self.here.read_bytes())
+
+    def test_other_commands_show_no_half_file(self):
+        self.machines.shell(1, "", "mkdir other; echo 1 | tee f > other/x")
+        time.sleep(1.5)  # history takes a moment after a pause
+        before = self.machines.shell(1, "", "date -u +%FT%T.%3NZ").strip()
+        commands = ("touch f", "kvfs snapshot . whole", "kvfs clone other cloned",
+                    "kvfs-admin backup . ../backup --name whole",
+                    f"echo 2 > other/x; kvfs rewind other --at {before}")
+        for number, command in enumerate(commands):
+            with self.subTest(command):
+                self.here.write_bytes(b"old")
+                self.assert_arrives(b"old")
+                with SteadyWriter(self.here) as writer:
+                    self.machines.shell(1, "", f"{command}; mkdir {number}")
+                    harness.wait_for("the later change", self.machines.path(2, str(number)).exists)
+                    shown = self.there.read_bytes()
+                    if not writer.may_have_paused():  # as on a busy machine
+                        self.assertEqual(shown, b"old")
+                self.assert_arrives(self.here.read_bytes())
+        self.machines.converge()
+        copies = [self.machines.path(machine, ".snapshots/whole/f").read_bytes() for machine in (1, 2)]
+        self.assertRegex(copies[0], b"^(new)+$")
+        self.assertEqual(copies[1], copies[0])
 
     def test_close_write_waits_for_the_close(self):
         with subprocess.Popen(["inotifywait", "-m", "-e", "close_write", "--format=%f", self.there.parent],

@@ -151,6 +151,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
   file->ref = ref;
   file->flags = flags;
   file->opener = intent.who.pid;
+  file->found_draft = file->is_for_writing() && (flags & O_TRUNC) == 0 && files_->IsDraft(ref.ino);
   if (locks_ != nullptr) {
     // An expired lock is discovered now, so that it does not make the new handle stale too.
     const Errno admitted = co_await fence_.Admit(ref.ino);
@@ -339,6 +340,10 @@ Task<Errno> VfsImpl::WriteBackPages() {
   co_return Errno(failed_writebacks_ == failed_before ? 0 : writeback_error_.load());
 }
 
+bool VfsImpl::IsBesideDraft(const OpenFile& file) const {
+  return file.found_draft && !file.has_written && files_->IsDraft(file.ref.ino);
+}
+
 Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
   CountOperation();
   auto file = handles_.Find(handle);
@@ -354,7 +359,7 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
   }
   // Only RELEASE is certain, but waiting for it costs a second commit, which only a draft is worth.
   // A child that closes an inherited descriptor says nothing about its parent's.
-  const bool is_last = pid == 0 || pid == file->opener;
+  const bool is_last = (pid == 0 || pid == file->opener) && !IsBesideDraft(*file);
   const Errno done = co_await files_->Flush(file->ref, file->file, is_last);
   if (!done.ok()) {
     fence_.NoteUnpublished(file->ref.ino);
@@ -382,7 +387,8 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   }
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   kernel_.NoteClosed(file->ref.ino, is_stale);
-  const Errno done = co_await files_->Release(file->ref, file->file, file->is_for_writing());
+  const bool is_writer = file->is_for_writing() && !IsBesideDraft(*file);
+  const Errno done = co_await files_->Release(file->ref, file->file, is_writer);
   closing_.NoteFinished(handle);
   ReclaimIfDue(file->ref.ino);
   co_return done.ok() ? noted : done;

@@ -127,6 +127,7 @@ class VfsImpl final : public Vfs {
   void SetKernelCache(KernelCache* kernel) override { kernel_.Attach(kernel); }
   void SetEchoSink(EchoSink* sink) override { events_.SetSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
+  Task<Errno> FinishDrafts() override { return files_->FinishDrafts(); }
   Task<void> ForgetName(Ino directory, Bytes name) override {
     return kernel_.ForgetName(directory, std::move(name));
   }
@@ -217,6 +218,9 @@ class VfsImpl final : public Vfs {
   Task<void> PublishLocked(InodeRef ref, FileHandle handle);
   // Lets the next holder of a lock see the files that were overwritten and closed under it.
   Task<void> FinishClosedDrafts();
+  // Whether the handle has only seen the draft of another, as that of touch(1) has. Closing it then
+  // says nothing about the writer.
+  bool IsBesideDraft(const OpenFile& file) const;
 
   // Commits a WAL if the write that ends at `end` has completed a transaction.
   Task<Errno> FlushTransaction(InodeRef wal, uint64_t handle, uint64_t end);

@@ -192,8 +192,10 @@ class FileManager {
   // From now on RunDueWork begins no line, also where it is under way. They stay in the index.
   virtual void InterruptWork() = 0;
 
-  // Publishes what is buffered now, and finishes all drafts.
+  // Publishes what is buffered now. The draft of an overwrite goes on.
   virtual Task<Errno> PublishAll() = 0;
+  // As FinishDraft(), for all files.
+  virtual Task<Errno> FinishDrafts() = 0;
   // Publishes everything; with `sync` makes it durable. For umount and SIGTERM.
   virtual Task<Errno> Drain(bool sync) = 0;
 

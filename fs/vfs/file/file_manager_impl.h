@@ -86,6 +86,7 @@ class FileManagerImpl final : public FileManager {
   }
   void InterruptWork() override { work_.Interrupt(); }
   Task<Errno> PublishAll() override;
+  Task<Errno> FinishDrafts() override;
   Task<Errno> Drain(bool sync) override;
   Stats GetStats() const override;
   void DropCachedChunks() override { chunks_.EvictAll(); }

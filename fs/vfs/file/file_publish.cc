@@ -341,8 +341,10 @@ Task<Errno> FileManagerImpl::FinishDraft(InodeRef ref, FileHandle handle) {
   co_return co_await PublishUpTo(pin.get(), writers::Stage::kOpen, false);
 }
 
+Task<Errno> FileManagerImpl::FinishDrafts() { return RetreatAll(writers::Stage::kOpen, INT64_MAX); }
+
 Task<Errno> FileManagerImpl::PublishAll() {
-  Errno first = co_await RetreatAll(writers::Stage::kOpen, INT64_MAX);
+  Errno first;
   for (Pin& pin : files_.Dirty(INT64_MAX)) {
     const Errno published = co_await PublishDirty(pin.get(), Extent::kAll, false);
     if (first.ok()) {
@@ -357,7 +359,9 @@ Task<Errno> FileManagerImpl::Drain(bool sync) {
   timer_armed_.store(false);
   quiet_timer_armed_.store(false);
   draft_timer_armed_.store(false);
-  Errno first = co_await PublishAll();
+  const Errno finished = co_await FinishDrafts();
+  const Errno published = co_await PublishAll();
+  Errno first = finished.ok() ? published : finished;
   if (first.ok()) {
     first = co_await RetreatAll(writers::Stage::kClosed, INT64_MAX);
   }

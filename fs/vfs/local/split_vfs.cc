@@ -319,6 +319,7 @@ class SplitVfsImpl final : public SplitVfs {
     KVFS_CO_RETURN_IF_ERROR(shared);
     co_return co_await shared_->WhileStill(std::move(work));
   }
+  Task<Errno> FinishDrafts() override { return shared_->FinishDrafts(); }
   Task<void> ForgetName(Ino directory, Bytes name) override {
     NoteName(directory, name);
     return shared_->ForgetName(directory, std::move(name));

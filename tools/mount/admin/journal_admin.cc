@@ -10,7 +10,10 @@ Task<ops::AdminResponse> JournalAdmin::Handle(ops::AdminRequest request) {
     const std::function<Task<fs::Errno>()> nothing = []() -> Task<fs::Errno> {
       co_return fs::Errno();
     };
-    const fs::Errno committed = co_await vfs_->WhileStill(nothing);
+    fs::Errno committed = co_await vfs_->WhileStill(nothing);
+    if (committed.ok()) {
+      committed = co_await vfs_->FinishDrafts();
+    }
     if (!committed.ok()) {
       co_return ops::ErrorResponse(FromErrno(committed).Annotate("cannot write buffered data"));
     }
