@@ -290,13 +290,15 @@ class Join(Folders):
         eventually(lambda: self.assertEqual(self.cache(2)["full_copies"], 2))
         marker = (self.folders[1] / "large").read_bytes()[5_000_000:5_000_032]
         self.kvfs(1, "umount")
+        eventually(lambda: self.assertIn("unreachable", self.kvfs(2, "sync")))
         rotten = [file for file in (self.folders[1].parent / ".My files.kvfs-data").iterdir()
                   if file.suffix == ".blob" and marker in file.read_bytes()]
         self.assertTrue(rotten)
         for file in rotten:
             file.write_bytes(file.read_bytes().replace(marker, bytes(len(marker))))
         self.kvfs(1, "mount")
-        eventually(lambda: self.kvfs(2, "sync"))
+        # `sync` also succeeds before they have reconnected, since the other machine lacks nothing.
+        eventually(lambda: self.assertNotIn("unreachable", self.kvfs(2, "sync")))
         self.kvfs(2, "leave")
         self.assertEqual(self.describe(2), self.original)
 
