@@ -35,12 +35,31 @@ void DropQueue::UpdateMembers() {
   const auto may_lack_content = [&](env::NodeId member) {
     return members->has_partial_copies() || shared_.progress->LacksContent(member);
   };
-  if (std::ranges::any_of(absent_, may_lack_content) && !shared_.caches()) {
+  // A thin member has little space, so it leaves the waiting to a full one where it can.
+  const bool is_relieved = shared_.caches() && HasHandedOver();
+  if (std::ranges::any_of(absent_, may_lack_content) && !is_relieved) {
     settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kDurable));
   }
   if (std::exchange(settled_, settled) != settled || shared_.awaits_bases()) {
     idle_at_.reset();
   }
+}
+
+// A full member can apply a record without its chunks, and then change the file.
+bool DropQueue::HasHandedOver() {
+  const Progress& progress = *shared_.progress;
+  const std::vector<env::NodeId> full = shared_.members->Get()->content.homes;
+  const auto is_reachable = [&](env::NodeId node) { return progress.IsReachable(node); };
+  const bool reaches = std::ranges::any_of(full, is_reachable);
+  if (std::exchange(reached_full_member_, reaches) || reaches) {
+    offered_ = progress.Own(Stage::kDurable);
+  }
+  return std::ranges::any_of(full, [&](env::NodeId node) {
+    // No drop is due before a reachable member has its record.
+    const bool has_records =
+        is_reachable(node) || CoversAll(progress.OfPeer(node, Stage::kDurable), offered_);
+    return has_records && !progress.LacksContent(node);
+  });
 }
 
 DropView DropQueue::TakeView() const {

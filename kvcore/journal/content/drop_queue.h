@@ -24,6 +24,8 @@ class DropQueue {
 
  private:
   void UpdateMembers();
+  // Whether a full member has the content of all records that may have left this thin one.
+  bool HasHandedOver();
   DropView TakeView() const;
   // Carries out the drops that UnsharedChunks finds.
   Task<Status> DropUnshared();
@@ -42,6 +44,9 @@ class DropQueue {
   std::optional<DropBarrier> barrier_;
   // While DropView::awaits_absent holds, only settlement can make more drops due.
   std::optional<Frontier> settled_;
+  // The records that this node had when it last reached a full member, or else when it started.
+  Frontier offered_;
+  bool reached_full_member_ = true;  // at the previous look
 };
 
 }  // namespace kvfs::journal
