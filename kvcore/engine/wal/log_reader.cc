@@ -109,40 +109,67 @@ Status LogReader::Open(uint64_t start, Bytes* payload) const {
   return {};
 }
 
-Result<bool> LogReader::EndAt(uint64_t start, uint64_t bad) {
-  done_ = true;
+Result<std::optional<uint64_t>> LogReader::FindFragment(uint64_t from, FragmentHeader* header) {
   Bytes needle;
   PutFixed32(&needle, static_cast<uint32_t>(log_number_));
-  uint64_t at = bad;
+  uint64_t at = from;
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const ByteView block, Block(at / kLogBlockBytes));
     const uint64_t block_start = at - at % kLogBlockBytes;
     if (block.size() <= at - block_start) {
-      return false;  // the end of the file
+      return std::optional<uint64_t>();  // the end of the file
     }
     // A damaged header hides where the next fragment begins, so any place that holds our log
     // number where a header has it is tried.
-    while (true) {
-      const size_t found = block.find(needle, at - block_start + kLogNumberAt);
-      if (found == ByteView::npos) {
-        break;
-      }
-      at = block_start + found - kLogNumberAt;
-      FragmentHeader header;
-      ByteView piece;
-      if (!ParseFragment(block, at, &header, &piece)) {
-        ++at;
-        continue;
-      }
-      if (header.synced_up_to > start) {
-        return Status::Corruption(name_ + " at " + std::to_string(bad) +
-                                  ": damaged record below the synced offset " +
-                                  std::to_string(header.synced_up_to));
-      }
-      torn_ = true;
-      at += kLogHeaderBytes + piece.size();
+    const size_t found = block.find(needle, at - block_start + kLogNumberAt);
+    if (found == ByteView::npos) {
+      at = block_start + kLogBlockBytes;
+      continue;
     }
-    at = block_start + kLogBlockBytes;
+    at = block_start + found - kLogNumberAt;
+    if (ByteView piece; ParseFragment(block, at, header, &piece)) {
+      return std::optional(at);
+    }
+    ++at;
+  }
+}
+
+Result<bool> LogReader::EndAt(uint64_t start, uint64_t bad) {
+  done_ = true;
+  bad_offset_ = bad;
+  FragmentHeader header;
+  for (uint64_t at = bad;;) {
+    KVFS_ASSIGN_OR_RETURN(const std::optional<uint64_t> found, FindFragment(at, &header));
+    if (!found.has_value()) {
+      return false;
+    }
+    if (header.synced_up_to > start) {
+      return Status::Corruption(name_ + " at " + std::to_string(bad) +
+                                ": damaged record below the synced offset " +
+                                std::to_string(header.synced_up_to));
+    }
+    torn_ = true;
+    at = *found + kLogHeaderBytes + header.length;
+  }
+}
+
+Status LogReader::SkipDamage() {
+  if (!done_) {
+    return {};  // the record was whole, and failed its authentication
+  }
+  done_ = torn_ = false;
+  end_offset_ = bad_offset_;
+  FragmentHeader header;
+  while (true) {
+    KVFS_ASSIGN_OR_RETURN(const std::optional<uint64_t> found, FindFragment(end_offset_, &header));
+    if (!found.has_value()) {
+      return {};
+    }
+    end_offset_ = *found;
+    if (header.type == FragmentType::kFull || header.type == FragmentType::kFirst) {
+      return {};
+    }
+    end_offset_ += kLogHeaderBytes + header.length;  // the rest of a damaged record
   }
 }
 

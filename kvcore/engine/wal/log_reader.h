@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "kvcore/base/bytes.h"
@@ -27,8 +28,11 @@ class LogReader {
   ~LogReader();
 
   // The next record: true, its payload, the offset it begins at (its first fragment's header);
-  // false at the end of the log. kCorruption and kIoError are final.
+  // false at the end of the log. kIoError is final, and so is kCorruption without SkipDamage().
   Result<bool> ReadRecord(Bytes* payload, uint64_t* offset);
+  // After kCorruption, moves EndOffset() to where the next record begins, or else behind the last
+  // intact fragment. Only for rescues: the records are then no prefix of the writes.
+  Status SkipDamage();
 
   // The end of the last whole record read.
   uint64_t EndOffset() const { return end_offset_; }
@@ -46,6 +50,8 @@ class LogReader {
                      ByteView* payload) const;
   // The block's bytes from the file; shorter at the file's end.
   Result<ByteView> Block(uint64_t block);
+  // Returns the offset of the first fragment of this log at `from` or later, if there is one.
+  Result<std::optional<uint64_t>> FindFragment(uint64_t from, FragmentHeader* header);
   // Nothing valid at `bad`; the record that is cut short begins at `start`.
   Result<bool> EndAt(uint64_t start, uint64_t bad);
 
@@ -58,6 +64,7 @@ class LogReader {
   bool window_valid_ = false;
   uint64_t end_offset_ = 0;
   uint64_t synced_up_to_ = 0;
+  uint64_t bad_offset_ = 0;  // at which ReadRecord found no continuation, once done_
   bool torn_ = false;
   bool done_ = false;
 };

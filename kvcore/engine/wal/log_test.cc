@@ -158,6 +158,36 @@ TEST(Log, ARecycledFileEndsWhereTheNewLogDoes) {
   }
 }
 
+TEST(Log, SkippingDamageLosesOnlyTheDamagedRecord) {
+  TestLog log;
+  for (const size_t size : {size_t{40}, size_t{3} * kLogBlockBytes, size_t{0}, size_t{900}}) {
+    log.Add(Bytes(size, 'x'));
+  }
+  log.writer.MarkSynced(log.writer.Offset());
+  log.Add("last");
+  for (size_t hit = 0; hit + 1 < log.records.size(); ++hit) {
+    const Record& victim = log.records[hit];
+    const uint64_t middle = (victim.offset + victim.end) / 2;
+    for (const uint64_t at : {victim.offset + 4, middle, victim.end - 1}) {
+      Bytes damaged = log.bytes;
+      damaged[at] ^= 0x10;
+      LogReader reader(std::make_unique<BytesReadFile>(damaged), "000007.log", 7);
+      Record read;
+      for (const Record& record : log.records) {
+        const Result<bool> more = reader.ReadRecord(&read.payload, &read.offset);
+        if (&record == &victim) {
+          ASSERT_EQ(more.status().code(), Code::kCorruption) << at;
+          ASSERT_TRUE(reader.SkipDamage().ok());
+        } else {
+          ASSERT_TRUE(more.ok() && *more) << at;
+          EXPECT_EQ(read.payload, record.payload) << at;
+        }
+        EXPECT_EQ(reader.EndOffset(), record.end) << at;
+      }
+    }
+  }
+}
+
 TEST(Log, AFailedWriteIsOverwrittenByTheNextRecord) {
   Bytes bytes;
   auto file = std::make_unique<BytesWriteFile>(&bytes);
