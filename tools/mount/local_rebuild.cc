@@ -30,8 +30,14 @@ Status ExchangeStores(const std::string& fresh, const std::string& local,
 
 std::vector<std::string> DescribeRescue(const LocalRescue& rescue, const std::string& aside) {
   std::vector<std::string> lines{"kept " + Plural(rescue.files, "machine-local file")};
+  if (rescue.has_lost_changes) {
+    lines.emplace_back("a part of the store's log is unreadable, and the changes in it are lost");
+  }
   for (const std::string& path : rescue.lost) {
     lines.push_back("lost: " + Printable(path.substr(1)));
+  }
+  for (const std::string& path : rescue.doubtful) {
+    lines.push_back("may lack a change: " + Printable(path.substr(1)));
   }
   if (rescue.displaced > 0) {
     lines.push_back("the machine-local directory " + std::string(kRescuedName) + " has " +

@@ -1,5 +1,6 @@
 #include "tools/mount/rebuild_command.h"
 
+#include "kvcore/base/plural.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/journal/state/shared.h"
@@ -7,7 +8,9 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/cluster/told.h"
+#include "tools/common/cli/printable.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/cli/time_input.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/damaged_store.h"
@@ -84,6 +87,30 @@ Status RebuildLocal(const MountPlaces& places, const MountOptions& options) {
   KVFS_RETURN_IF_ERROR(MountNewStore(places, options.words));
   PrintLine(places.mountpoint + " is mounted with a new store for its machine-local files");
   return Status::Ok();
+}
+
+void PrintLoss(const UnsentLoss& loss) {
+  constexpr int64_t kMicrosPerMilli = 1000;
+  const std::string when =
+      loss.after_millis == 0
+          ? ""
+          : " made after " + FormatLocalTime(loss.after_millis * kMicrosPerMilli);
+  if (loss.changes > 0) {
+    PrintLine("could not keep " + Plural(loss.changes, "unreadable change") + when +
+              ", which no other machine is known to have");
+  }
+  if (loss.is_end_lost) {
+    PrintLine("the end of the store's log is unreadable, so the very last changes may be lost");
+  }
+  for (const std::string& path : loss.lost) {
+    PrintLine("lost: " + Printable(path));
+  }
+  for (const std::string& path : loss.doubtful) {
+    PrintLine("may lack a change: " + Printable(path));
+  }
+  if (!loss.lost.empty()) {
+    PrintLine("a lost file is missing, unreadable, or back at its earlier version");
+  }
 }
 
 class Rebuilding {
@@ -186,8 +213,9 @@ class Rebuilding {
     node::NodeOptions store;
     store.holder = "kvfs rebuild";
     store.encryption_key = options_.encryption_key;
-    KVFS_RETURN_IF_ERROR(RescueStore(node::EngineOptions(store), env_.env(), data(), Partial(),
-                                     std::bind_front(&Rebuilding::OtherHas, this)));
+    KVFS_ASSIGN_OR_RETURN(const UnsentLoss loss,
+                          RescueStore(node::EngineOptions(store), env_.env(), data(), Partial(),
+                                      std::bind_front(&Rebuilding::OtherHas, this)));
     // A sealed key opens only beside the store that it was sealed with.
     const std::string key_file = Partial() + "/" + kMachineKeyName;
     KVFS_RETURN_IF_ERROR(WriteKeyFile(key_file, *security_.keys));
@@ -196,7 +224,9 @@ class Rebuilding {
     }
     KVFS_RETURN_IF_ERROR(RememberPeers());
     KVFS_RETURN_IF_ERROR(files()->Rename(Partial(), Complete()));
-    return files()->SyncDirectory(data());
+    KVFS_RETURN_IF_ERROR(files()->SyncDirectory(data()));
+    PrintLoss(loss);  // now, because a run that takes over after a kill does not know it
+    return Status::Ok();
   }
 
   Status MoveIntoPlace() {

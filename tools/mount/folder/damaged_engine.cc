@@ -6,8 +6,7 @@
 #include "kvcore/engine/table/table_cache.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/engine/util/internal_key.h"
-#include "kvcore/engine/wal/batch_reader.h"
-#include "kvcore/engine/wal/log_reader.h"
+#include "tools/mount/folder/damaged_log.h"
 
 namespace kvfs::tools {
 namespace {
@@ -56,28 +55,19 @@ class EngineFileReader {
   }
 
   Status VisitLog(uint64_t number) {
-    const std::string path = FilePath(directory_, engine::FileKind::kLog, number);
-    auto file = files_->OpenRandomAccess(path);
-    if (!file.ok()) {
-      return Status::Ok();
-    }
-    engine::LogReader log(std::move(*file), path, number, cipher_);
-    Bytes record;
-    for (uint64_t offset = 0;;) {
-      if (const Result<bool> is_read = log.ReadRecord(&record, &offset);
-          !is_read.ok() || !*is_read) {
-        return Status::Ok();
-      }
-      engine::LogPayload payload;
-      if (record.empty() || !DecodeLogPayload(record, &payload).ok()) {
-        continue;
-      }
-      for (engine::BatchReader batch(payload.batch); batch.Next();) {
+    Status visited;
+    const auto on_batch = [&](const engine::LogPayload& payload) {
+      for (engine::BatchReader batch(payload.batch); visited.ok() && batch.Next();) {
         if (batch.entry().type == engine::EntryType::kValue) {
-          KVFS_RETURN_IF_ERROR(visit_(batch.entry().key, batch.entry().value));
+          visited = visit_(batch.entry().key, batch.entry().value);
         }
       }
-    }
+      return visited;
+    };
+    const auto on_gap = [](const LogGap& /*gap*/) { return Status::Ok(); };
+    (void)WalkLog(files_, directory_, number, cipher_, {.on_batch = on_batch, .on_gap = on_gap})
+        .ok();  // as the class says
+    return visited;
   }
 
   Status VisitBlobs(uint64_t number) {
@@ -116,7 +106,8 @@ class EngineFileReader {
 }  // namespace
 
 Result<std::string> ForEachReadableKey(engine::Options options, env::Env env,
-                                       const std::string& directory, const ValueVisitor& visit) {
+                                       const std::string& directory, const ValueVisitor& visit,
+                                       ByteView prefix) {
   options.read_only = true;
   options.skips_damage = true;
   const auto db = engine::Db::Open(options, env, directory);
@@ -125,7 +116,7 @@ Result<std::string> ForEachReadableKey(engine::Options options, env::Env env,
   }
   KVFS_RETURN_IF_ERROR(db.status());
   const auto entries = (*db)->NewIterator({.fill_cache = false});
-  for (entries->SeekToFirst(); entries->Valid();) {
+  for (entries->Seek(prefix); entries->Valid() && entries->key().starts_with(prefix);) {
     const Bytes key(entries->key());
     const ByteView value = entries->value();
     if (entries->status().ok()) {

@@ -13,10 +13,12 @@ namespace kvfs::tools {
 // An error ends the walk.
 using ValueVisitor = std::function<Status(ByteView key, ByteView value)>;
 
-// Visits the readable keys in order. Damage may uncover values that were replaced or deleted.
-// Returns why the store does not open, or "".
+// Visits the readable keys with a prefix in order. Damage may uncover values that were replaced or
+// deleted, and what follows damage in a log is left to ReplayDamagedLogs(). Returns why the store
+// does not open, or "".
 Result<std::string> ForEachReadableKey(engine::Options options, env::Env env,
-                                       const std::string& directory, const ValueVisitor& visit);
+                                       const std::string& directory, const ValueVisitor& visit,
+                                       ByteView prefix = {});
 
 // Returns whether ForEachReadableKey() would miss any key.
 Result<bool> HasLostKeys(engine::Options options, env::Env env, const std::string& directory);

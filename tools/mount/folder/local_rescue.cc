@@ -27,7 +27,14 @@ class LocalTreeCopy {
   LocalTreeCopy(StoredTree* from, fs::Vfs* to, const fs::Credentials& owner)
       : from_(from), to_(to), owner_(owner) {}
 
-  fs::FsResult<LocalRescue> Run() {
+  fs::FsResult<LocalRescue> Run(const std::vector<LostCommits>& gaps) {
+    outcome_.has_lost_changes = !gaps.empty();
+    for (const LostCommits& gap : gaps) {
+      unfilled_.merge(FindUnfilled(gap, std::bind_front(&LocalTreeCopy::IsEmptyFile, this)));
+      for (const fs::InodeRef file : gap.mentioned) {
+        mentioned_.insert(file.ino);
+      }
+    }
     seen_.insert(fs::kRootIno);
     KVFS_RETURN_IF_ERROR(Fill(fs::kRootIno, {.ino = fs::kRootIno}));
     const std::map<fs::Ino, fs::pb::Inode> nameless = FindNameless();
@@ -49,6 +56,12 @@ class LocalTreeCopy {
     fs::Ino ino = 0;
     std::string path{};  // in the folder, for messages
   };
+
+  bool IsEmptyFile(fs::InodeRef file) {
+    const auto versions = from_->Load(file);
+    return versions.ok() && S_ISREG(versions->front().record.mode()) &&
+           versions->front().record.size() == 0;
+  }
 
   // NOLINTBEGIN(misc-no-recursion): as deep as the tree, and no directory is entered twice
   Errno Fill(fs::Ino source, const Place& copy) {
@@ -73,12 +86,15 @@ class LocalTreeCopy {
       return link.ok() ? Errno() : link.error();
     }
     const auto versions = from_->Load(source);
-    bool is_whole = versions.ok();
+    bool is_whole = versions.ok() && !unfilled_.contains(source.ino);
     if (is_whole) {
       KVFS_ASSIGN_OR_RETURN(is_whole, CopyFile(versions->front(), parent.ino, name));
     }
     if (is_whole) {
       ++outcome_.files;
+      if (mentioned_.contains(source.ino)) {
+        outcome_.doubtful.push_back(parent.path + "/" + name);
+      }
     } else {
       outcome_.lost.push_back(parent.path + "/" + name);
     }
@@ -236,6 +252,8 @@ class LocalTreeCopy {
   const fs::Credentials owner_;
   // The keys are inodes of the old store.
   std::set<fs::Ino> seen_;
+  std::set<fs::Ino> unfilled_;   // empty only because a commit is lost
+  std::set<fs::Ino> mentioned_;  // by lost commits
   std::map<fs::Ino, Place> directories_;
   std::map<fs::Ino, fs::Ino> linked_;  // the copies of files with several names
   LocalRescue outcome_;
@@ -245,7 +263,6 @@ class LocalTreeCopy {
 Result<std::unique_ptr<OfflineStore>> OpenReadablePart(const node::NodeOptions& options,
                                                        env::Env env,
                                                        const LocalRescuePlaces& places) {
-  KVFS_RETURN_IF_ERROR(RescueItems(node::EngineOptions(options), env, places.from, places.scratch));
   {
     KVFS_ASSIGN_OR_RETURN(const auto node,
                           BlockingWait(node::Node::Open(options, env, places.scratch)));
@@ -259,6 +276,9 @@ Result<std::unique_ptr<OfflineStore>> OpenReadablePart(const node::NodeOptions& 
 Result<LocalRescue> RescueLocalFiles(const node::NodeOptions& options, env::Env env,
                                      const LocalRescuePlaces& places,
                                      const fs::Credentials& owner) {
+  KVFS_ASSIGN_OR_RETURN(
+      const std::vector<LostCommits> gaps,
+      RescueItems(node::EngineOptions(options), env, places.from, places.scratch));
   KVFS_ASSIGN_OR_RETURN(const auto readable, OpenReadablePart(options, env, places));
   StoredTree tree(readable.get(), env);
   KVFS_ASSIGN_OR_RETURN(const auto node, BlockingWait(node::Node::Open(options, env, places.to)));
@@ -266,7 +286,7 @@ Result<LocalRescue> RescueLocalFiles(const node::NodeOptions& options, env::Env 
   if (const Errno started = BlockingWait(vfs->Start({})); !started.ok()) {
     return ErrnoStatus("cannot write " + places.to, started.value());
   }
-  fs::FsResult<LocalRescue> rescue = LocalTreeCopy(&tree, vfs.get(), owner).Run();
+  fs::FsResult<LocalRescue> rescue = LocalTreeCopy(&tree, vfs.get(), owner).Run(gaps);
   const Errno stopped = BlockingWait(vfs->Stop());
   if (const Errno error = rescue.ok() ? stopped : rescue.error(); !error.ok()) {
     return ErrnoStatus("cannot write " + places.to, error.value());

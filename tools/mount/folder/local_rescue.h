@@ -16,8 +16,10 @@ inline constexpr char kRescuedName[] = "kvfs-rescued";
 
 struct LocalRescue {
   uint64_t files = 0;
-  uint64_t displaced = 0;         // files and trees in kRescuedName
-  std::vector<std::string> lost;  // the paths in the folder that are known to be unreadable
+  uint64_t displaced = 0;             // files and trees in kRescuedName
+  std::vector<std::string> lost;      // the paths in the folder that are known to be unreadable
+  bool has_lost_changes = false;      // in a log
+  std::vector<std::string> doubtful;  // the kept paths that those may have concerned
 };
 
 struct LocalRescuePlaces {

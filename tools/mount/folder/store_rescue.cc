@@ -7,6 +7,9 @@
 #include "kvcore/model/pk_items.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "tools/mount/folder/damaged_engine.h"
+#include "tools/mount/folder/damaged_log.h"
+#include "tools/mount/folder/rescued_paths.h"
+#include "tools/mount/folder/unsent_audit.h"
 
 namespace kvfs::tools {
 namespace {
@@ -21,6 +24,18 @@ bool HasKind(ByteView key, replication::KeyKind kind) {
 // Only chunks are stored as blobs, which come without a key.
 bool IsChunk(ByteView key) { return key.empty() || HasKind(key, replication::KeyKind::kChunkData); }
 
+std::optional<journal::pb::Record> UsableRecord(ByteView key, ByteView value) {
+  if (!key.starts_with(journal::TablePrefix(journal::Table::kRecord))) {
+    return std::nullopt;
+  }
+  Result<journal::pb::Record> record = journal::ParseRecord(value);
+  if (!record.ok() || !record->is_for_tree()) {
+    return std::nullopt;
+  }
+  return std::move(*record);
+}
+
+// The new store.
 class StoreRescue {
  public:
   explicit StoreRescue(engine::Db* to) : store_(to) {}
@@ -29,14 +44,21 @@ class StoreRescue {
     return Write(replication::WriteOf(Bytes(key), Bytes(value)), value.size());
   }
 
-  // Ignores other keys.
-  Status TakeRecord(ByteView key, ByteView value) {
-    if (!key.starts_with(journal::TablePrefix(journal::Table::kRecord))) {
-      return Status::Ok();
+  Status Erase(ByteView key) { return Write(replication::WriteOf(Bytes(key), std::nullopt), 0); }
+
+  Result<bool> HasChunk(const replication::ChunkId& id) {
+    return store_.Contains(replication::ChunkDataKey(id));
+  }
+
+  // Visits the records that were put under their journal::RescuedKey(), in that order.
+  Status ForEachRecord(const std::function<void(const journal::pb::Record&)>& visit) {
+    const Bytes table = journal::TablePrefix(journal::Table::kRescued);
+    const auto rows = store_.Scan(table, replication::PrefixEnd(table));
+    for (; rows->Valid(); rows->Next()) {
+      KVFS_ASSIGN_OR_RETURN(const journal::pb::Record record, journal::ParseRecord(rows->value()));
+      visit(record);
     }
-    const Result<journal::pb::Record> record = journal::ParseRecord(value);
-    const bool is_usable = record.ok() && record->is_for_tree();
-    return is_usable ? Put(journal::RescuedKey(*record), value) : Status::Ok();
+    return rows->status();
   }
 
   // Needs the keys in order, because the references follow their bytes. A chunk that only history
@@ -65,7 +87,7 @@ class StoreRescue {
       return Status::Ok();
     }
     const replication::ChunkId id = Sha256(value);
-    KVFS_ASSIGN_OR_RETURN(const bool is_here, store_.Contains(replication::ChunkDataKey(id)));
+    KVFS_ASSIGN_OR_RETURN(const bool is_here, HasChunk(id));
     return is_here || is_elsewhere(id) ? Status::Ok() : PutChunk(id, value);
   }
 
@@ -90,36 +112,179 @@ class StoreRescue {
   std::optional<Bytes> unreferenced_;  // its bytes, until they are written
 };
 
-}  // namespace
+// The rescue of a synced folder's store.
+class SharedRescue {
+ public:
+  SharedRescue(const engine::Options& options, env::Env env, std::string from, engine::Db* to,
+               IsChunkElsewhere is_elsewhere)
+      : options_(options),
+        env_(env),
+        from_(std::move(from)),
+        to_(to),
+        is_elsewhere_(std::move(is_elsewhere)) {}
 
-Status RescueStore(const engine::Options& options, env::Env env, const std::string& from,
-                   const std::string& to, const IsChunkElsewhere& is_elsewhere) {
-  KVFS_ASSIGN_OR_RETURN(const auto fresh, engine::Db::Open(options, env, to));
-  StoreRescue rescue(fresh.get());
-  const auto take_key = [&rescue](ByteView key, ByteView value) {
-    if (key == journal::CacheStateKey(journal::CacheState::kPins)) {
-      return rescue.Put(key, value);
+  Result<UnsentLoss> Run() {
+    KVFS_RETURN_IF_ERROR(Copy());
+    KVFS_RETURN_IF_ERROR(to_.ForEachRecord(std::bind_front(&UnsentAudit::AddRecord, &audit_)));
+    const UnsentAudit::Findings findings = audit_.Finish();
+    KVFS_ASSIGN_OR_RETURN(UnsentLoss loss, Describe(findings));
+    // To the new store they are unreadable too, so it first looks for them on the other machines.
+    for (const Bytes& key : findings.withdrawn) {
+      KVFS_RETURN_IF_ERROR(to_.Erase(key));
     }
-    KVFS_RETURN_IF_ERROR(rescue.TakeRecord(key, value));
-    return rescue.TakeReferencedChunk(key, value);
-  };
-  KVFS_ASSIGN_OR_RETURN(const std::string obstacle,
-                        ForEachReadableKey(options, env, from, take_key));
-  const auto take_value = [&](ByteView key, ByteView value) {
-    if (!obstacle.empty()) {
-      KVFS_RETURN_IF_ERROR(rescue.TakeRecord(key, value));
-    }
-    return rescue.TakeLooseChunk(key, value, is_elsewhere);
-  };
-  KVFS_ASSIGN_OR_RETURN(const bool has_lost_keys, HasLostKeys(options, env, from));
-  if (has_lost_keys) {
-    KVFS_RETURN_IF_ERROR(ForEachStoredValue(options, env, from, take_value));
+    KVFS_RETURN_IF_ERROR(to_.Sync());
+    return loss;
   }
-  return rescue.Sync();
+
+ private:
+  Status Copy() {
+    const auto take_key = [this](ByteView key, ByteView value) {
+      KVFS_RETURN_IF_ERROR(TakePins(key, value));
+      KVFS_RETURN_IF_ERROR(TakeJournal(key, value));
+      return to_.TakeReferencedChunk(key, value);
+    };
+    KVFS_ASSIGN_OR_RETURN(const std::string obstacle,
+                          ForEachReadableKey(options_, env_, from_, take_key));
+    const auto on_gap = [this](const LogGap& gap) {
+      audit_.AddGap(gap);
+      return Status::Ok();
+    };
+    KVFS_RETURN_IF_ERROR(ReplayDamagedLogs(
+        options_, env_, from_,
+        {.on_write = std::bind_front(&SharedRescue::TakeLogged, this), .on_gap = on_gap}));
+    KVFS_ASSIGN_OR_RETURN(const bool has_lost_keys, HasLostKeys(options_, env_, from_));
+    if (!has_lost_keys && !has_unreplayed_writes_) {
+      return Status::Ok();
+    }
+    return ForEachStoredValue(options_, env_, from_, [&](ByteView key, ByteView value) {
+      if (!obstacle.empty()) {
+        KVFS_RETURN_IF_ERROR(TakeJournal(key, value));
+      }
+      return to_.TakeLooseChunk(key, value, is_elsewhere_);
+    });
+  }
+
+  Status TakePins(ByteView key, ByteView value) {
+    const bool has_pins = key == journal::CacheStateKey(journal::CacheState::kPins);
+    return has_pins ? to_.Put(key, value) : Status::Ok();
+  }
+
+  Status TakeJournal(ByteView key, ByteView value) {
+    audit_.AddKey(key, value);
+    const std::optional<journal::pb::Record> record = UsableRecord(key, value);
+    return record.has_value() ? to_.Put(journal::RescuedKey(*record), value) : Status::Ok();
+  }
+
+  Status TakeLogged(const engine::BatchReader::Entry& write, bool is_replayed) {
+    has_unreplayed_writes_ = has_unreplayed_writes_ || !is_replayed;
+    if (write.type != engine::EntryType::kValue) {
+      return Status::Ok();
+    }
+    if (const auto record = UsableRecord(write.key, write.value); record.has_value()) {
+      audit_.AddLoggedRecord(*record);
+    }
+    if (is_replayed) {
+      return Status::Ok();
+    }
+    KVFS_RETURN_IF_ERROR(TakePins(write.key, write.value));
+    return TakeJournal(write.key, write.value);
+  }
+
+  Result<UnsentLoss> Describe(const UnsentAudit::Findings& findings) {
+    UnsentLoss loss{.changes = findings.lost_changes,
+                    .is_end_lost = findings.is_end_lost,
+                    .after_millis = findings.lost_after_millis,
+                    .lost = {},
+                    .doubtful = {}};
+    std::set<fs::Ino> lost = findings.unfilled;
+    for (const auto& [id, file] : findings.new_chunks) {
+      KVFS_ASSIGN_OR_RETURN(const bool is_here, to_.HasChunk(id));
+      if (!is_here && !lost.contains(file) && !is_elsewhere_(id)) {
+        lost.insert(file);
+      }
+    }
+    std::set<fs::Ino> files = lost;
+    files.insert_range(findings.mentioned);
+    if (files.empty()) {
+      return loss;
+    }
+    RescuedPaths paths(files);
+    KVFS_RETURN_IF_ERROR(ReadPaths(&paths));
+    for (const fs::Ino file : files) {
+      if (const std::optional<std::string> path = paths.PathOf(file); path.has_value()) {
+        (lost.contains(file) ? loss.lost : loss.doubtful).insert(*path);
+      }
+    }
+    return loss;
+  }
+
+  // The records come first, since they have only some places, but need no manifest.
+  Status ReadPaths(RescuedPaths* paths) {
+    KVFS_RETURN_IF_ERROR(to_.ForEachRecord(std::bind_front(&RescuedPaths::AddRecord, paths)));
+    const Bytes tree = journal::TablePrefix(journal::Table::kTreeItem);
+    const auto add = [&](ByteView key, ByteView value) {
+      if (key.starts_with(tree)) {
+        paths->AddItem(key, value);
+      }
+      return Status::Ok();
+    };
+    KVFS_RETURN_IF_ERROR(ForEachReadableKey(options_, env_, from_, add, tree).status());
+    const auto on_write = [&add](const engine::BatchReader::Entry& write, bool is_replayed) {
+      return is_replayed ? Status::Ok() : add(write.key, write.value);
+    };
+    const auto on_gap = [](const LogGap& /*gap*/) { return Status::Ok(); };
+    return ReplayDamagedLogs(options_, env_, from_, {.on_write = on_write, .on_gap = on_gap});
+  }
+
+  const engine::Options& options_;
+  const env::Env env_;
+  const std::string from_;
+  StoreRescue to_;
+  const IsChunkElsewhere is_elsewhere_;
+  UnsentAudit audit_;
+  bool has_unreplayed_writes_ = false;
+};
+
+// Applies the items that follow damage in the logs.
+Result<std::vector<LostCommits>> RescueLoggedItems(const engine::Options& options, env::Env env,
+                                                   const std::string& from, StoreRescue* to) {
+  std::vector<LostCommits> gaps;
+  RecentFiles recent;
+  const auto on_write = [&](const engine::BatchReader::Entry& write, bool is_replayed) {
+    if (!HasKind(write.key, replication::KeyKind::kItem)) {
+      return Status::Ok();
+    }
+    const auto [pk, ck] = replication::SplitItemKey(write.key);
+    if (const auto inode = InodeOfItem(pk, ck); inode.has_value() && inode->ino != inode->home) {
+      recent.Add(*inode);
+    }
+    if (is_replayed) {
+      return Status::Ok();
+    }
+    return write.type == engine::EntryType::kValue ? to->Put(write.key, write.value)
+                                                   : to->Erase(write.key);
+  };
+  const auto on_gap = [&](const LogGap& gap) {
+    gaps.push_back(
+        {.count = gap.batches, .before = recent, .mentioned = InodesMentionedIn(gap.bytes)});
+    return Status::Ok();
+  };
+  KVFS_RETURN_IF_ERROR(
+      ReplayDamagedLogs(options, env, from, {.on_write = on_write, .on_gap = on_gap}));
+  return gaps;
 }
 
-Status RescueItems(const engine::Options& options, env::Env env, const std::string& from,
-                   const std::string& to) {
+}  // namespace
+
+Result<UnsentLoss> RescueStore(const engine::Options& options, env::Env env,
+                               const std::string& from, const std::string& to,
+                               const IsChunkElsewhere& is_elsewhere) {
+  KVFS_ASSIGN_OR_RETURN(const auto fresh, engine::Db::Open(options, env, to));
+  return SharedRescue(options, env, from, fresh.get(), is_elsewhere).Run();
+}
+
+Result<std::vector<LostCommits>> RescueItems(const engine::Options& options, env::Env env,
+                                             const std::string& from, const std::string& to) {
   KVFS_ASSIGN_OR_RETURN(const auto fresh, engine::Db::Open(options, env, to));
   StoreRescue rescue(fresh.get());
   const auto take_item = [&rescue](ByteView key, ByteView value) {
@@ -130,11 +295,14 @@ Status RescueItems(const engine::Options& options, env::Env env, const std::stri
   if (!obstacle.empty()) {
     return Status::Corruption(obstacle);
   }
+  KVFS_ASSIGN_OR_RETURN(std::vector<LostCommits> gaps,
+                        RescueLoggedItems(options, env, from, &rescue));
   const IsChunkElsewhere never = [](const replication::ChunkId& /*id*/) { return false; };
   KVFS_RETURN_IF_ERROR(ForEachStoredValue(options, env, from, [&](ByteView key, ByteView value) {
     return rescue.TakeLooseChunk(key, value, never);
   }));
-  return rescue.Sync();
+  KVFS_RETURN_IF_ERROR(rescue.Sync());
+  return gaps;
 }
 
 }  // namespace kvfs::tools

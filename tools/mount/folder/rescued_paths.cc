@@ -1,0 +1,71 @@
+#include "tools/mount/folder/rescued_paths.h"
+
+#include <climits>
+
+#include "fs/meta/derive/facts.pb.h"
+#include "fs/meta/model/keys.h"
+#include "fs/meta/model/records.pb.h"
+#include "kvcore/model/keys.h"
+#include "kvcore/versioning/version.h"
+#include "tools/mount/folder/lost_commits.h"
+
+namespace kvfs::tools {
+
+void RescuedPaths::AddPlace(fs::InodeRef inode, fs::Ino parent, const Bytes& name) {
+  if (inode.ino == inode.home || wanted_.contains(inode.ino)) {
+    links_[inode.ino] = {.parent = parent, .name = name};
+  }
+}
+
+void RescuedPaths::AddRecord(const journal::pb::Record& record) {
+  fs::pb::FactChanges facts;
+  if (!facts.ParseFromString(record.facts())) {
+    return;
+  }
+  for (const fs::pb::FactChanges::OfInode& inode : facts.inodes()) {
+    for (const fs::pb::FactChange& change : inode.changes()) {
+      const fs::pb::Fact& fact = change.fact();
+      if (fact.has_place() && !change.only_removes()) {
+        AddPlace({.ino = inode.ino(), .home = inode.home()}, fact.place().parent(),
+                 fact.place().name());
+      }
+    }
+  }
+}
+
+void RescuedPaths::AddItem(ByteView key, ByteView value) {
+  const auto [pk, ck] = replication::SplitItemKey(key);
+  const std::optional<fs::InodeRef> inode = InodeOfItem(pk, ck);
+  if (!inode.has_value() || ck != fs::keys::Record(*inode)) {
+    return;
+  }
+  const Result<versioning::VersionedValue> item = versioning::Decode(value);
+  fs::pb::Inode record;
+  if (!item.ok() || item->siblings.empty() ||
+      !record.ParseFromString(item->siblings.front().value)) {
+    return;
+  }
+  if (record.nlink() == 0 && inode->ino != inode->home) {
+    links_.erase(inode->ino);
+  } else if (record.has_sole_link()) {
+    AddPlace(*inode, record.sole_link().parent(), record.sole_link().name());
+  }
+}
+
+std::optional<std::string> RescuedPaths::PathOf(fs::Ino file) const {
+  auto link = links_.find(file);
+  if (link == links_.end()) {
+    return std::nullopt;
+  }
+  std::string path = link->second.name;
+  while (link->second.parent != fs::kRootIno) {
+    link = links_.find(link->second.parent);
+    if (link == links_.end() || path.size() > PATH_MAX) {  // places of different times may loop
+      return "?/" + path;
+    }
+    path.insert(0, link->second.name + "/");
+  }
+  return path;
+}
+
+}  // namespace kvfs::tools

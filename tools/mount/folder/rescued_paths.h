@@ -1,0 +1,40 @@
+// RescuedPaths: finds the paths of some shared files in what is left of a store, for messages.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "fs/meta/model/types.h"
+#include "kvcore/base/bytes.h"
+#include "kvcore/journal/log/record.h"
+
+namespace kvfs::tools {
+
+// Keeps the places of all directories, and of the wanted files. A later call outweighs an earlier.
+class RescuedPaths {
+ public:
+  explicit RescuedPaths(std::set<fs::Ino> wanted) : wanted_(std::move(wanted)) {}
+
+  void AddRecord(const journal::pb::Record& record);
+  // Ignores all keys but the inodes of the tree.
+  void AddItem(ByteView key, ByteView value);
+
+  // Returns the path below the top of the folder, with "?" for an unknown part. Returns nothing for
+  // a file that is deleted or unknown.
+  std::optional<std::string> PathOf(fs::Ino file) const;
+
+ private:
+  struct Link {
+    fs::Ino parent = 0;
+    Bytes name;
+  };
+
+  void AddPlace(fs::InodeRef inode, fs::Ino parent, const Bytes& name);
+
+  const std::set<fs::Ino> wanted_;
+  std::map<fs::Ino, Link> links_;
+};
+
+}  // namespace kvfs::tools

@@ -1,0 +1,133 @@
+#include "tools/mount/folder/unsent_audit.h"
+
+#include <algorithm>
+
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/sync/rescued_records.h"
+#include "kvcore/versioning/hybrid_clock.h"
+
+namespace kvfs::tools {
+
+// All these numbers only grow, so an old value that the damage uncovers does no harm.
+void UnsentAudit::AddKey(ByteView key, ByteView value) {
+  using journal::Table;
+  const auto is_in = [key](Table table) { return key.starts_with(journal::TablePrefix(table)); };
+  if (is_in(Table::kPeer) && key != journal::NumberKey(Table::kPeer, 0)) {  // that one has times
+    if (const auto durable = replication::DecodeCounts(value); durable.ok()) {
+      JoinInto(&elsewhere_, *durable);
+    }
+  } else if (is_in(Table::kFloor) || is_in(Table::kHead)) {
+    const auto actor = journal::LastNumberOf(key);
+    const auto numbers = journal::DecodePair(value);
+    if (!actor.ok() || !numbers.ok()) {
+      return;
+    }
+    if (is_in(Table::kFloor)) {
+      Raise(&elsewhere_, *actor, numbers->second);
+    } else {
+      heads_[*actor] = std::max(heads_[*actor], numbers->first);
+    }
+  }
+}
+
+void UnsentAudit::AddLoggedRecord(const journal::pb::Record& record) {
+  last_logged_ = journal::DotOf(record);
+  batches_lost_at_end_ = 0;
+}
+
+void UnsentAudit::AddGap(const LogGap& gap) {
+  batches_lost_at_end_ += gap.batches;
+  mentioned_.append_range(InodesMentionedIn(gap.bytes));
+}
+
+void UnsentAudit::AddRecord(const journal::pb::Record& record) {
+  Actor& actor = actors_[record.actor()];
+  const uint64_t known = std::max(actor.last, CountOf(elsewhere_, record.actor()));
+  if (record.counter() > known + 1) {
+    AddLoss(actor, record.counter() - known - 1);
+  }
+  actor.last = record.counter();
+  actor.millis = versioning::MillisOf(record.time());
+  const bool is_unsent = record.counter() > known;
+  for (const journal::pb::Reference& put : record.puts()) {
+    if (is_unsent && put.is_new()) {
+      findings_.new_chunks.emplace(journal::IdOf(put), put.ref().ino());
+    }
+  }
+  for (const journal::pb::Reference& drop : record.drops()) {
+    findings_.new_chunks.erase({journal::IdOf(drop), drop.ref().ino()});
+  }
+  fs::pb::FactChanges facts;
+  if (!facts.ParseFromString(record.facts())) {
+    return;  // the new store reports that when it applies the record
+  }
+  for (const fs::pb::FactChanges::OfInode& inode : facts.inodes()) {
+    if (inode.ino() != inode.home()) {
+      actor.recent.Add({.ino = inode.ino(), .home = inode.home()});
+      FollowFile(inode, journal::RescuedKey(record));
+    }
+  }
+}
+
+void UnsentAudit::FollowFile(const fs::pb::FactChanges::OfInode& file, const Bytes& record_key) {
+  bool loses_name = false;
+  bool gets_name = false;
+  for (const fs::pb::FactChange& change : file.changes()) {
+    const fs::pb::Fact& fact = change.fact();
+    if (fact.kind() == fs::pb::Fact::PLACE) {
+      (change.only_removes() ? loses_name : gets_name) = true;
+    } else if (fact.kind() == fs::pb::Fact::CONTENT && !change.only_removes()) {
+      empty_.erase(file.ino());
+      if (fact.record().size() == 0) {
+        empty_.try_emplace(file.ino());
+      }
+    }
+  }
+  if (loses_name && !gets_name) {
+    empty_.erase(file.ino());
+  }
+  if (const auto empty = empty_.find(file.ino()); empty != empty_.end()) {
+    empty->second.records.push_back(record_key);
+  }
+}
+
+void UnsentAudit::AddLoss(const Actor& actor, uint64_t count) {
+  if (findings_.lost_changes == 0) {
+    findings_.lost_after_millis = actor.millis;
+  }
+  findings_.lost_changes += count;
+  const LostCommits lost{.count = count, .before = actor.recent, .mentioned = mentioned_};
+  const auto is_empty = [this](fs::InodeRef file) { return empty_.contains(file.ino); };
+  for (const fs::Ino file : FindUnfilled(lost, is_empty)) {
+    empty_[file].is_unfilled = true;
+  }
+  for (const fs::InodeRef file : mentioned_) {
+    findings_.mentioned.insert(file.ino);
+  }
+}
+
+UnsentAudit::Findings UnsentAudit::Finish() {
+  for (const auto& [id, head] : heads_) {
+    const uint64_t known = std::max(actors_[id].last, CountOf(elsewhere_, id));
+    if (head > known) {
+      AddLoss(actors_[id], head - known);
+    }
+  }
+  // A record is lost together with its actor's head, so the numbers do not show a gap at the end.
+  const journal::Dot last = last_logged_.value_or(journal::Dot());
+  if (batches_lost_at_end_ > 0 && CountOf(elsewhere_, last.epoch) <= last.counter) {
+    AddLoss(actors_[last.epoch], batches_lost_at_end_);
+    findings_.lost_changes -= batches_lost_at_end_;
+    findings_.is_end_lost = true;
+  }
+  // The later records go too: they rename the file over its earlier version, or discard that.
+  for (const auto& [ino, file] : empty_) {
+    if (file.is_unfilled) {
+      findings_.unfilled.insert(ino);
+      findings_.withdrawn.insert_range(file.records);
+    }
+  }
+  return std::move(findings_);
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,67 @@
+// UnsentAudit: finds out from the readable journal records of a damaged store which unsent work is
+// lost, and which records must be left out because they would send a file without its bytes.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "fs/meta/derive/facts.pb.h"
+#include "kvcore/journal/log/record.h"
+#include "tools/mount/folder/damaged_log.h"
+#include "tools/mount/folder/lost_commits.h"
+
+namespace kvfs::tools {
+
+class UnsentAudit {
+ public:
+  struct Findings {
+    uint64_t lost_changes = 0;
+    // The damage follows the last readable change, so nothing tells whether it held further ones.
+    bool is_end_lost = false;
+    int64_t lost_after_millis = 0;  // the last readable change before the first lost one, or 0
+    std::set<fs::Ino> unfilled;     // files whose latest save is lost
+    std::set<fs::Ino> mentioned;    // files that a lost change may have concerned
+    std::set<Bytes> withdrawn;      // the journal::RescuedKey() of each record to leave out
+    // The chunks that the unsent records have added and not dropped, with their files.
+    std::set<std::pair<replication::ChunkId, fs::Ino>> new_chunks;
+  };
+
+  // First these three, with all that is readable. The last two need the order of the logs.
+  void AddKey(ByteView key, ByteView value);
+  void AddLoggedRecord(const journal::pb::Record& record);
+  void AddGap(const LogGap& gap);
+
+  // Then this, in the order of journal::RescuedKey().
+  void AddRecord(const journal::pb::Record& record);
+
+  Findings Finish();
+
+ private:
+  struct Actor {
+    uint64_t last = 0;  // of the records that are readable or elsewhere
+    int64_t millis = 0;
+    RecentFiles recent;
+  };
+  // A file that a record has left empty, and that no later one has filled or deleted.
+  struct EmptyFile {
+    std::vector<Bytes> records;  // the keys of that record and the later ones about the file
+    bool is_unfilled = false;
+  };
+
+  void AddLoss(const Actor& actor, uint64_t count);
+  void FollowFile(const fs::pb::FactChanges::OfInode& file, const Bytes& record_key);
+
+  journal::Frontier elsewhere_;  // the records that another machine has
+  journal::Counts heads_;        // those that this one had
+  std::optional<journal::Dot> last_logged_;
+  uint64_t batches_lost_at_end_ = 0;  // after that record
+  std::vector<fs::InodeRef> mentioned_;
+
+  std::map<uint64_t, Actor> actors_;
+  std::map<fs::Ino, EmptyFile> empty_;
+  Findings findings_;
+};
+
+}  // namespace kvfs::tools
