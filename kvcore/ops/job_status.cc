@@ -59,6 +59,15 @@ const char* AdviceFor(const env::JobState& job) {
     return "Check that machine's disk. If the folder syncs with others, run `kvfs rebuild FOLDER` "
            "there; otherwise see doc/operations/recovery.md, \"Data is damaged\".";
   }
+  if (job.name == "content-repair") {
+    return "Check that machine's disk, and switch on a machine that has the content. If none has "
+           "it, run `kvfs rebuild FOLDER` on the damaged one, which names the lost files.";
+  }
+  const bool fetches = job.name == journal::kFetchJob.name || job.name == journal::kKeepJob.name;
+  if (fetches && job.last_error.code() == Code::kCorruption) {
+    return "Check the disk of the machine that has this content, and run `kvfs rebuild FOLDER` "
+           "there.";
+  }
   if (job.name == journal::kReceiveJob.name && job.last_error.code() == Code::kCorruption) {
     return "Run `kvfs status` on both machines; it names the one whose store is damaged.";
   }

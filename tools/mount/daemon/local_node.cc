@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include "fs/meta/derive/filesystem_rules.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 
@@ -14,9 +15,7 @@ Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
       Status error =
           opened.status().Annotate("cannot open the machine-local files in " + directory_);
       if (error.code() == Code::kCorruption) {  // that code would blame the shared store
-        error = Status::IoError(error.message() +
-                                "; check the disk, and run `kvfs rebuild --local FOLDER`, which "
-                                "keeps the readable ones");
+        error = Status::IoError(error.message() + Advice());
       }
       spdlog::error("{}", error.message());
       co_return error;
@@ -27,8 +26,22 @@ Task<Result<client::Client*>> LocalNode::Open(bool may_create) {
     constexpr uint64_t kMaxHistoryBytes = uint64_t{2} << 30;
     KVFS_CO_RETURN_IF_ERROR(node_->StartHistory(fs::FilesystemRules(), jobs_, kMaxHistoryBytes));
     node_->ReportDamageTo(shown_jobs_, node::kLocalDamageJob);
+    client_.emplace(node_->client(), node_->store(),
+                    [this](const replication::ChunkId& /*id*/, const Status& damage) {
+                      env::Job(shown_jobs_, node::kLocalDamageJob).Report(damage, 0);
+                    });
   }
-  co_return node_ == nullptr ? nullptr : node_->client();
+  co_return client_.has_value() ? &*client_ : nullptr;
+}
+
+Status LocalNode::ReportDamage(const Status& damage) const {
+  env::Job(shown_jobs_, node::kLocalDamageJob).Report(damage, 0);
+  return Status::Corruption(damage.message() + Advice());
+}
+
+std::string LocalNode::Advice() const {
+  return "; check the disk, and run `kvfs rebuild --local " + ShellWord(mountpoint_) +
+         "`, which keeps the readable ones";
 }
 
 Task<Status> LocalNode::Close() {

@@ -52,6 +52,8 @@
 #include "tools/mount/admin/local_admin.h"
 #include "tools/mount/admin/still_tree_admin.h"
 #include "tools/mount/daemon/allocator.h"
+#include "tools/mount/daemon/content_repair.h"
+#include "tools/mount/daemon/damage_client.h"
 #include "tools/mount/daemon/local_node.h"
 #include "tools/mount/daemon/mount_observation.h"
 #include "tools/mount/daemon/outage_probe.h"
@@ -61,6 +63,7 @@
 #include "tools/mount/daemon/rest_watch.h"
 #include "tools/mount/daemon/status_parts.h"
 #include "tools/mount/daemon/tunnel.h"
+#include "tools/mount/daemon/verify_admin.h"
 #include "tools/mount/options/daemon_options.h"
 #include "tools/mount/options/folder_mark.h"
 #include "tools/mount/options/option_words.h"
@@ -444,7 +447,7 @@ class MountServiceImpl final : public MountService {
   Status CreateSplitVfs(const fs::VfsOptions& shared) {
     LocalNode* const node =
         &local_node_.emplace(ToNodeOptions(places_, options_), env_.env(),
-                             LocalStoreIn(places_.data_directory), &own_jobs_, jobs());
+                             places_, &own_jobs_, jobs());
     KVFS_RETURN_IF_ERROR(BlockingWait(node->Open(/*may_create=*/false)).status());
     // On a board of their own, local files wake none of the jobs that cause traffic.
     own_jobs_.scheduler()->AllowIdle();
@@ -455,7 +458,10 @@ class MountServiceImpl final : public MountService {
                                            .jobs = &own_jobs_},
                                  .open_local = std::bind_front(&LocalNode::Open, node),
                                  .warn = shared.locks.warn};
-    auto vfs = fs::SplitVfs::Create(split, store_client(), env_.env());
+    node::ClusterNode* const member = own_node_->cluster_node();
+    damage_client_.emplace(store_client(), member->store(),
+                           std::bind_front(&ContentRepair::Add, &content_repair_.emplace(member)));
+    auto vfs = fs::SplitVfs::Create(split, &*damage_client_, env_.env());
     local_paths_ = vfs->local_paths();
     vfs_ = std::move(vfs);
     return Status::Ok();
@@ -575,6 +581,8 @@ class MountServiceImpl final : public MountService {
                                     places_.data_directory};
       admin_.Register(ops::AdminCommand::kCache, &cache_admin_.emplace(cache));
       admin_.Register(ops::AdminCommand::kLocal, &local_admin_.emplace(local_paths_));
+      admin_.Replace(ops::AdminCommand::kVerify,
+                     &verify_admin_.emplace(own_node_->cluster_node()->db(), &*local_node_));
       admin_.Register(ops::AdminCommand::kPause,
                       &pause_admin_.emplace(own_node_.get(), places_.data_directory));
       admin_.Register(ops::AdminCommand::kTunnel,
@@ -760,6 +768,11 @@ class MountServiceImpl final : public MountService {
       }
       vfs_.reset();
     }
+    if (content_repair_.has_value()) {
+      BlockingWait(content_repair_->Stop());
+      damage_client_.reset();
+      content_repair_.reset();
+    }
     if (local_node_.has_value()) {
       env::KeepWorst(&status, BlockingWait(local_node_->Close()));
       local_node_.reset();
@@ -810,6 +823,8 @@ class MountServiceImpl final : public MountService {
   std::unique_ptr<ClusterStore> cluster_;  // a cluster mount has one of these two
   std::unique_ptr<journal::LocalFirstClient> local_first_;
   std::optional<LocalNode> local_node_;
+  std::optional<ContentRepair> content_repair_;
+  std::optional<DamageClient> damage_client_;  // the client of the shared files
   std::unique_ptr<fs::Vfs> vfs_;
   fs::LocalPaths* local_paths_ = nullptr;  // of a local-first vfs_
   std::unique_ptr<fs::FuseMount> mount_;
@@ -823,6 +838,7 @@ class MountServiceImpl final : public MountService {
   std::optional<ActivityAdmin> activity_admin_;
   std::optional<CacheAdmin> cache_admin_;
   std::optional<LocalAdmin> local_admin_;
+  std::optional<VerifyAdmin> verify_admin_;
   std::optional<CopyAdmin> copy_admin_;
   std::optional<StillTreeAdmin> still_tree_admin_;
   std::optional<HistoryAdmin> history_admin_;

@@ -1,15 +1,20 @@
 #include "tools/admin/commands/maintenance/scrub_command.h"
 
+#include <unistd.h>
+
 #include <charconv>
 
 #include "kvcore/base/plural.h"
 #include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/findings.h"
+#include "tools/admin/check/local_store_files.h"
 #include "tools/admin/check/piecewise_check.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/every_node.h"
+#include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/paths.h"
 
 namespace kvfs::tools {
 namespace {
@@ -77,6 +82,25 @@ void PrintScrub(const std::string& name, const json& found) {
   std::fflush(stdout);  // the next node takes its time
 }
 
+// The machine-local files belong to no node, so only their own mount can be asked. Returns false if
+// it was interrupted, and kCorruption for damage.
+Result<bool> ScrubLocalFiles(const AdminFlags& flags, const Interrupts* interrupts) {
+  if (!flags.peer.empty()) {
+    return true;
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::string store, LocateStore(flags.store));
+  if (access(LocalStoreIn(store).c_str(), F_OK) != 0) {
+    return true;
+  }
+  PiecewiseCheck check;
+  check.what = "checking the machine-local";
+  check.ask = [&store](ops::AdminRequest request) {
+    request.mutable_verify()->set_first_file(request.verify().first_file() + kLocalStoreFiles);
+    return Ask(store, request);
+  };
+  return ReadFilesInPieces(check, interrupts);
+}
+
 }  // namespace
 
 Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
@@ -127,8 +151,19 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
       PrintScrub(name, lines.back());
     }
   }
+  json report{{"nodes", lines}};
+  const auto local = scrub.skip_files ? true : ScrubLocalFiles(flags, &interrupts);
+  if (local.ok() && !*local) {
+    return Status::Unavailable("interrupted; only the machine-local files are not checked yet");
+  }
+  if (!local.ok()) {
+    ++problems;
+    report["local_problem"] = local.status().message();
+  }
   if (flags.json) {
-    PrintJson({{"nodes", lines}});
+    PrintJson(report);
+  } else if (!local.ok()) {
+    PrintLine("machine-local files: " + local.status().message());
   }
   return problems == 0 ? kExitOk : kExitProblems;
 }
