@@ -1,6 +1,7 @@
 """`kvfs rebuild` replaces a damaged store, and keeps the work that only this machine has."""
 
 import os
+import re
 import unittest
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
@@ -55,11 +56,13 @@ class Rebuild(unittest.TestCase):
 
     def rebuild(self):
         self.machines.network.heal()
-        self.assertIn("is mounted on a new store", self.kvfs("rebuild", "--data", self.data))
+        output = self.kvfs("rebuild", "--data", self.data)
+        self.assertIn("is mounted on a new store", output)
         self.machines.converge()
         eventually(lambda: self.assertIn("nodes 1, 2 show the same files",
                                          self.on(1, "kvfs-admin verify --data ../data")))
         self.kvfs("status")
+        return output
 
     def test_missing_table_on_the_first_machine(self):
         self.start(1)
@@ -114,6 +117,7 @@ class Rebuild(unittest.TestCase):
         self.rebuild()
         kept = {path.name for path in self.machines.path(1).glob("unsent*") if path.stat().st_size == 3000}
         self.assertNotIn("unsent100", kept)
+        self.assertEqual(self.on(1, "find . -name 'unsent*' -empty"), "")
         self.assertLessEqual({f"unsent{i}" for i in (*range(1, 98), *range(103, 201))}, kept)
         self.machines.check_one_tree()
 
@@ -126,9 +130,126 @@ class Rebuild(unittest.TestCase):
         for blob in self.data.glob("*.blob"):
             blob.write_bytes(blob.read_bytes().replace(marker, bytes(len(marker))))
         self.machines.network.heal()
-        self.kvfs("rebuild", "--data", self.data)
+        self.assertIn("lost: unsent\n", self.kvfs("rebuild", "--data", self.data))
         eventually(lambda: self.assertIn("unsent", self.kvfs("missing", code=None)))
         self.kvfs("status", code=2)
+
+    def marker(self, name):
+        content = self.machines.path(self.damaged, name).read_bytes()
+        return content[len(content) // 2:][:16]
+
+    def flip(self, pattern, *markers):
+        """Changes one byte of every copy of each marker."""
+        for marker in markers:
+            files = [file for file in self.data.glob(pattern) if marker in file.read_bytes()]
+            self.assertTrue(files)
+            for file in files:
+                file.write_bytes(file.read_bytes().replace(marker, bytes([marker[0] ^ 1]) + marker[1:]))
+
+    def unmount_and_damage_log(self, pattern, *names):
+        """Damages the end of each file's content."""
+        contents = [self.machines.path(self.damaged, name).read_bytes() for name in names]
+        self.kvfs("umount")
+        logs = b"".join(file.read_bytes() for file in self.data.glob(pattern))
+        for content in contents:  # a border between the log's blocks may cut one marker in two
+            self.flip(pattern, next(part for part in (content[-16:], content[-32:-16]) if part in logs))
+
+    def test_damage_to_a_sent_change_in_the_log_costs_nothing(self):
+        self.start(2)
+        self.on(2, "head -c 2000 /dev/urandom > sent")
+        self.machines.converge()
+        self.machines.separate()
+        self.on(2, UNSENT)
+        expected = self.tree(2)
+        self.unmount_and_damage_log("*.log", "sent")
+        output = self.rebuild()
+        self.assertEqual(self.tree(2), expected)
+        self.assertNotRegex(output, "could not keep|lost:|may lack|may be lost")
+
+    def test_unsent_saves_that_are_damaged_in_the_log_are_named_and_never_empty(self):
+        self.start(2)
+        expected = self.tree(2)
+        self.machines.separate()
+        self.on(2, """
+            fill() { head -c 2000 /dev/urandom > $1; }
+            : > empty; fill d/new; fill kept1; fill d/3; fill kept2
+            fill temporary; chmod 600 temporary; mv temporary large
+            head -c 1M /dev/urandom > kept3; fill last""")
+        lost = ("d/new", "d/3", "large", "last")
+        expected.update({path: entry for path, entry in self.tree(2).items()
+                         if path.startswith((b"kept", b"empty"))})
+        self.unmount_and_damage_log("*.log", *lost)
+        output = self.rebuild()
+        self.assertIn("could not keep", output)
+        self.assertCountEqual(re.findall("^lost: (.*)", output, re.MULTILINE), lost)
+        eventually(lambda: self.assertEqual([self.tree(1), self.tree(2)], [expected] * 2))
+
+    def test_append_that_is_damaged_in_the_log_is_named(self):
+        self.start(2)
+        expected = self.tree(2)
+        self.machines.separate()
+        self.on(2, "head -c 500 /dev/urandom >> d/3")
+        self.unmount_and_damage_log("*.log", "d/3")
+        self.assertIn("may lack a change: d/3\n", self.rebuild())
+        self.assertEqual(self.tree(2), expected)
+
+    def test_status_fails_on_damaged_content_until_it_is_repaired(self):
+        self.start(2)
+        marker = self.marker("large")
+        self.machines.separate()
+        self.kvfs("umount")
+        self.flip("*.blob", marker)
+        self.machines.mount(2)
+        self.assertIn("Input/output error", self.on(2, "! cat large 2>&1 > /dev/null"))
+        self.assertRegex(" ".join(self.kvfs("status", code=2).split()), "[.]blob at .*`kvfs rebuild FOLDER`")
+        self.machines.converge()
+        eventually(lambda: self.kvfs("status"))
+        self.assertEqual(self.tree(2), self.tree(1))
+
+    def test_status_advises_a_rebuild_for_damaged_unsent_content(self):
+        self.start(2)
+        self.machines.separate()
+        self.on(2, "head -c 1M /dev/urandom > unsent")
+        marker = self.marker("unsent")
+        self.kvfs("umount")
+        self.flip("*.blob", marker)
+        self.machines.mount(2)
+        self.machines.network.heal()
+
+        def check():
+            status = " ".join(self.on(1, "! kvfs status .").split())
+            self.assertRegex(status, "cannot fetch .*`kvfs rebuild FOLDER`")
+            self.assertNotIn("fsck", status)
+        eventually(check)
+
+    def test_local_files_behind_damage_in_the_log_are_kept(self):
+        self.start(2)
+        self.on(2, """
+            mkdir d/.env; cd d/.env; : > empty; echo gone > gone
+            for i in $(seq 40); do head -c 2000 /dev/urandom > $i; done
+            head -c 1M /dev/urandom > large; rm gone; mv 2 moved""")
+        expected = self.tree(2)
+        del expected[b"d/.env/1"]
+        self.unmount_and_damage_log("local/*.log", "d/.env/1")
+        self.assertIn(f"`kvfs rebuild --local {self.machines.path(2)}`",
+                      self.kvfs("mount", "--data", self.data, code=1))
+        self.assertIn("lost: d/.env/1\n", self.kvfs("rebuild", "--local", "--data", self.data))
+        self.assertEqual(self.tree(2), expected)
+
+    def test_read_and_scrub_report_damaged_local_content(self):
+        self.start(2)
+        self.on(2, "head -c 1M /dev/urandom > .env; kvfs-admin scrub .")
+        marker = self.marker(".env")
+        self.kvfs("umount")
+        self.flip("local/*.blob", marker)
+        for script, words in (("! cat .env 2>&1 > /dev/null", "Input/output error"),
+                              ("! kvfs-admin scrub .", "kvfs rebuild --local")):
+            self.machines.mount(2)
+            self.assertIn(words, self.on(2, script))
+            self.assertRegex(" ".join(self.kvfs("status", code=2).split()),
+                             "machine-local files: .*[.]blob at .*`kvfs rebuild --local FOLDER`")
+            self.kvfs("umount")
+        self.assertIn("cannot read some machine-local files", (self.data / "kvfs.log").read_text())
 
     def damage_local(self, pattern, marker):
         for file in (self.data / "local").glob(pattern):
