@@ -4,7 +4,9 @@
 #include <sys/xattr.h>
 
 #include <array>
+#include <chrono>
 #include <filesystem>
+#include <thread>
 
 #include "fs/meta/model/xattr_names.h"
 #include "kvcore/base/plural.h"
@@ -73,8 +75,8 @@ Status CheckNothingStranded(const std::string& data_directory) {
              : Status::Ok();
 }
 
-// Sends this machine's changes. Fails unless a machine with all content then has them.
-Status HandOver(const std::string& data_directory) {
+// Sends this machine's changes, and returns whether a machine with all content then has them.
+Result<bool> TryHandOver(const std::string& data_directory) {
   KVFS_ASSIGN_OR_RETURN(const admin::JournalStatus journal, SendChanges(data_directory));
   KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AskForRoles(data_directory));
   if (journal.is_paused()) {
@@ -85,15 +87,27 @@ Status HandOver(const std::string& data_directory) {
         "no other machine has all content; run `kvfs cache --size all` on one and wait for it, or "
         "add --force");
   }
-  const bool has_heir =
-      std::ranges::any_of(journal.peers(), [&cache](const admin::JournalPeer& peer) {
-        return peer.is_reachable() && peer.behind_changes() == 0 && !peer.lacks_content() &&
-               !std::ranges::contains(cache.thin_nodes(), peer.node_id());
-      });
-  return has_heir ? Status::Ok()
-                  : Status::Unavailable(
-                        "no machine with all content has confirmed this "
-                        "one's changes; connect one, or add --force");
+  return std::ranges::any_of(journal.peers(), [&cache](const admin::JournalPeer& peer) {
+    return peer.is_reachable() && peer.behind_changes() == 0 && !peer.lacks_content() &&
+           !std::ranges::contains(cache.thin_nodes(), peer.node_id());
+  });
+}
+
+// A machine that has only just reconnected may need a moment to confirm.
+Status HandOver(const std::string& data_directory) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
+  while (true) {
+    KVFS_ASSIGN_OR_RETURN(const bool has_heir, TryHandOver(data_directory));
+    if (has_heir) {
+      return Status::Ok();
+    }
+    if (std::chrono::steady_clock::now() >= deadline) {
+      return Status::Unavailable(
+          "no machine with all content has confirmed this one's changes; connect one, or add "
+          "--force");
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  }
 }
 
 // Returns the files of which this machine has not all content.
