@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "fs/vfs/cache/file_uses.h"
+#include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {

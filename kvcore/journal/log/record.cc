@@ -4,6 +4,7 @@
 
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::journal {
 namespace {
