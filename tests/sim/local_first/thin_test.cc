@@ -71,6 +71,35 @@ TEST_F(Thin, ServerThatIsAloneFreesOnlyWhatNeverLeft) {
   EXPECT_TRUE(Has(kA, 's')) << "a laptop may have renamed it";
 }
 
+TEST_F(Thin, LaptopKeepsTheChunkThatTheServerCouldNotGet) {
+  const Bytes chunk = Chunks("x");
+  const Bytes key = replication::ChunkDataKey(Sha256(chunk));
+  const auto store_on_laptop = [&](replication::StoreWrite::Kind kind) {
+    std::vector<replication::StoreWrite> writes{{.kind = kind, .key = key, .large = chunk}};
+    ASSERT_TRUE(nodes_.node(kB)->store()->Apply(std::move(writes), {}).ok());
+  };
+  GoOffline(kB);
+  Publish(kB, "f", "xa");
+  store_on_laptop(replication::StoreWrite::Kind::kDeleteLarge);  // as if its disk misread it
+  bus().MendAll();
+  ASSERT_TRUE(Within(60 * kSecond, [&] { return Has(kA, 'a') && !Names(kA).empty(); }));
+  GoOffline(kB);
+  store_on_laptop(replication::StoreWrite::Kind::kPutLarge);
+  ASSERT_FALSE(Has(kA, 'x'));
+  ASSERT_EQ(Try(kA, &SimFiles::WriteAt, "f", kChunkBytes, Chunks("b")), 0);
+  Publish(kB, "f", "y");
+  Sleep(kHour / 12);
+  EXPECT_TRUE(Has(kB, 'x'));
+
+  Heal();
+  Sleep(kHour / 12);
+  std::set<Bytes> contents;
+  for (const std::string& name : Names(kA)) {
+    contents.insert(Read(kA, name));
+  }
+  EXPECT_TRUE(contents.contains(Chunks("xb")));
+}
+
 TEST_F(Thin, FirstByteTakesOneRoundTripAndOfflineFailsAtOnce) {
   EXPECT_LT(TrafficOf([&] { Publish(kA, "file", "abcdefghijkl"); }), kChunkBytes);
   EXPECT_EQ(CopiesOf('a'), 1U);
