@@ -1,9 +1,8 @@
 #include "fs/vfs/local/private_rules.h"
 
-#include <fcntl.h>
-#include <sys/stat.h>
-
 #include <algorithm>
+
+#include "fs/meta/model/posix.h"
 
 namespace kvfs::fs {
 namespace {
