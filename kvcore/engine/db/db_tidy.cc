@@ -138,15 +138,16 @@ Task<void> DbImpl::Reclaim(uint64_t bytes) {
       pending_scavenges_ += scavenges ? 1 : 0;
     }
     // The last round may have passed over garbage that nobody was waiting for.
-    if (!is_working && !scavenges) {
+    const bool begins_round = !is_working && !scavenges;
+    if (begins_round) {
       garbage_before_round = garbage;
       retry_armed_ = false;  // work that had no room may have it by now, and the caller waits
-      work_wanted_ = true;
-      Schedule();
     }
     lock.unlock();
     if (scavenges) {
       Scavenge();
+    } else if (begins_round) {
+      Tidy(true);  // deletes would otherwise wait for the timer
     }
     deleter_.Hurry();
     co_await Delay(env_.scheduler, kPollMicros);
