@@ -92,13 +92,16 @@ Journal::Journal(uint64_t actor, const Parts& parts)
 Status Journal::Load() {
   KVFS_ASSIGN_OR_RETURN(const auto state,
                         replication::StoreItems(store_).Read(TablePrefix(Table::kState)));
-  is_enabled_ = state.has_value();
-  is_complete_ = state == kCompleteState;
-  if (!is_enabled_) {
+  if (!state.has_value()) {
     return Status::Ok();
   }
-  KVFS_ASSIGN_OR_RETURN(is_derived_, store_->Contains(TablePrefix(Table::kBaseState)));
-  KVFS_RETURN_IF_ERROR(is_derived_ ? LoadStrongKeys() : Status::Ok());
+  JournalState::Value stored{.phase = JournalState::Phase::kConverting,
+                             .is_complete = state == kCompleteState};
+  KVFS_ASSIGN_OR_RETURN(const bool has_base, store_->Contains(TablePrefix(Table::kBaseState)));
+  if (has_base) {
+    stored.phase = JournalState::Phase::kDerived;
+    KVFS_RETURN_IF_ERROR(LoadStrongKeys());
+  }
   KVFS_RETURN_IF_ERROR(
       ReadActorTable(store_, Table::kHead, [&](uint64_t actor, uint64_t counter, uint64_t order) {
         Raise(&extent_.applied, actor, counter);
@@ -111,10 +114,13 @@ Status Journal::Load() {
   KVFS_ASSIGN_OR_RETURN(const auto copied,
                         replication::StoreItems(store_).Read(TablePrefix(Table::kTreeCopy)));
   KVFS_ASSIGN_OR_RETURN(copied_, replication::DecodeCounts(copied.value_or(Bytes())));
-  has_tree_ = !copied.has_value() || !copied->empty();
-  is_tree_current_ = has_tree_ && CoversAll(extent_.applied, copied_);
-  KVFS_ASSIGN_OR_RETURN(const bool has_head, store_->Contains(TablePrefix(Table::kUnfinished)));
-  is_unfinished_ = has_tree_ && has_head;
+  if (copied.has_value() && copied->empty()) {  // as DiscardTree() leaves it
+    stored.tree = JournalState::Tree::kAbsent;
+  } else if (!CoversAll(extent_.applied, copied_)) {
+    stored.tree = JournalState::Tree::kAhead;
+  }
+  KVFS_ASSIGN_OR_RETURN(stored.is_unfinished, store_->Contains(TablePrefix(Table::kUnfinished)));
+  state_.Restore(stored);
   const Bytes salvage = TablePrefix(Table::kSalvage);
   const auto salvaged = store_->Scan(salvage, replication::PrefixEnd(salvage));
   has_salvage_ = salvaged->Valid();
@@ -130,14 +136,16 @@ Status Journal::Load() {
 
 Task<Status> Journal::Enable() {
   const auto guard = co_await write_lock_.Lock();
-  if (is_enabled_) {
+  if (is_enabled()) {
     co_return Status::Ok();
   }
   Writes writes(1, WriteOf(TablePrefix(Table::kState), kIncompleteState));
   KVFS_CO_ASSIGN_OR_RETURN(const auto position,
                            store_->Apply(std::move(writes), {.will_sync = true}));
   const Status synced = co_await store_->Sync(position);
-  is_enabled_ = synced.ok();
+  if (synced.ok()) {
+    state_.Enable();
+  }
   co_return synced;
 }
 
@@ -177,7 +185,7 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
   }
   if (result.status.ok()) {
     const auto write_guard = co_await write_lock_.Lock();
-    if (is_unfinished_) {
+    if (is_unfinished()) {
       result.status = co_await FinishLocked();
     }
     const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
@@ -194,8 +202,8 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
 
 Result<TreePlan> Journal::PlanCommit(const replication::Commit& commit, const Author& author,
                                      pb::Record* record, replication::CommitResult* result) {
-  assert(is_derived_ && "clients wait for the conversion");
-  if (!is_tree_current_) {
+  assert(is_derived() && "clients wait for the conversion");
+  if (!is_tree_current()) {
     return CopyingError();
   }
   record->set_session(author.session);
@@ -298,7 +306,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
                       const replication::ApplyOptions& options, replication::TreeChange change) {
   Writes writes = std::move(plan->writes);
   const Dot dot = DotOf(record);
-  assert(!is_unfinished_ && "a record is derived from a whole tree");
+  assert(!is_unfinished() && "a record is derived from a whole tree");
   assert(dot.counter == CountOf(extent_.applied, dot.epoch) + 1 && "records have no gaps");
   assert(CoversAll(extent_.applied, replication::FromProto(record.deps())) &&
          "a record follows its dependencies");
@@ -373,10 +381,10 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
       !CoversAll(extent_.applied, replication::FromProto(record->deps()))) {
     co_return Status::Conflict("a journal record arrived before one that precedes it");
   }
-  if (!has_tree_) {
+  if (!has_tree()) {
     co_return CopyingError();
   }
-  if (is_unfinished_) {
+  if (is_unfinished()) {
     const Status finished = co_await FinishLocked();
     KVFS_CO_RETURN_IF_ERROR(finished);
   }
@@ -398,10 +406,12 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   }
   std::ranges::move(writes, std::back_inserter(plan.writes));
   KVFS_CO_RETURN_IF_ERROR(Store(*record, &chunks, &plan, {}, {.follows_at_once = follows_at_once}));
-  is_tree_current_ = CoversAll(extent_.applied, copied_);
+  if (CoversAll(extent_.applied, copied_)) {
+    state_.CatchUpWithTree();
+  }
   missing_count_ += lacks_chunks ? 1 : 0;
   parts_.on_items(plan, record->session(), own);
-  if (is_unfinished_) {
+  if (is_unfinished()) {
     const Status finished = co_await FinishLocked();
     KVFS_CO_RETURN_IF_ERROR(finished);
   }
@@ -426,7 +436,7 @@ Status Journal::RaiseFloorLocked(const Frontier& floor, uint64_t order, Writes w
     writes.push_back(WriteOf(NumberKey(Table::kHead, actor), EncodePair(counter, order)));
   }
   if (!skipped.empty() && !has_effects) {
-    is_complete_ = false;
+    state_.BecomeIncomplete();
     JoinInto(&skipped_, skipped);
     writes.push_back(WriteOf(TablePrefix(Table::kState), kIncompleteState));
   }
@@ -447,7 +457,11 @@ Task<Status> Journal::SetComplete(bool is_complete, Frontier caught_up) {
   Writes writes(
       1, WriteOf(TablePrefix(Table::kState), is_complete ? kCompleteState : kIncompleteState));
   KVFS_CO_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
-  is_complete_ = is_complete;
+  if (is_complete) {
+    state_.BecomeComplete();
+  } else {
+    state_.BecomeIncomplete();
+  }
   co_return Status::Ok();
 }
 

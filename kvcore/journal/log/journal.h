@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kvcore/env/clock.h"
+#include "kvcore/journal/log/journal_state.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/journal/log/tree_store.h"
 #include "kvcore/replication/chunks/chunk_home.h"
@@ -64,11 +65,11 @@ class Journal {
   Task<Status> Enable();
 
   uint64_t actor() const { return actor_; }
-  bool is_enabled() const { return is_enabled_; }
+  bool is_enabled() const { return state_.is_enabled(); }
   // False until the store is converted. No record is added before.
-  bool is_derived() const { return is_derived_; }
+  bool is_derived() const { return state_.is_derived(); }
   // Whether the node has caught up with a majority since it got its tree.
-  bool is_complete() const { return is_complete_; }
+  bool is_complete() const { return state_.is_complete(); }
   Extent extent() const;
   uint64_t own_bytes() const;
   uint64_t own_records() const;
@@ -105,18 +106,18 @@ class Journal {
   template <typename Read>
   std::invoke_result_t<Read> ReadTree(Read read) {
     const auto lock = LockTree();
-    return is_tree_current_ ? read() : CopyingError();
+    return is_tree_current() ? read() : CopyingError();
   }
   // Whether the items have only some effects of the latest record, and so are no tree. It changes
   // under the lock of the tree.
-  bool is_unfinished() const { return is_unfinished_; }
+  bool is_unfinished() const { return state_.is_unfinished(); }
   uint64_t part_count() const { return part_count_; }  // of such records, since the start
   // Applies the rest of that record, after a restart or a failure. Each new record does so first.
   Task<Status> FinishRecord();
   // False from DiscardTree() to AdoptTree(), also across a restart. No record is added meanwhile.
-  bool has_tree() const { return has_tree_; }
+  bool has_tree() const { return state_.has_tree(); }
   // Whether the journal also has all records that the tree holds.
-  bool is_tree_current() const { return is_tree_current_; }
+  bool is_tree_current() const { return state_.is_tree_current(); }
   // These two require the write lock. The copy holds `records`; the journal skips those of `floor`,
   // and takes the others without applying them again.
   Status DiscardTree();
@@ -207,18 +208,13 @@ class Journal {
   const uint64_t actor_;
   const Parts parts_;
   replication::LocalStore* const store_;
-  std::atomic<bool> is_enabled_{false};
-  std::atomic<bool> is_complete_{false};
+  JournalState state_;
   std::atomic<uint64_t> drop_count_{0};
   std::atomic<uint64_t> missing_count_{0};
 
   const TreeStore tree_;
-  std::atomic<bool> is_derived_{false};
   std::atomic<bool> may_have_strong_keys_{false};
   std::shared_mutex tree_mutex_;
-  std::atomic<bool> has_tree_{true};
-  std::atomic<bool> is_tree_current_{true};
-  std::atomic<bool> is_unfinished_{false};
   std::atomic<uint64_t> part_count_{0};
   std::atomic<bool> has_salvage_{false};
   std::atomic<uint64_t> content_job_count_{0};

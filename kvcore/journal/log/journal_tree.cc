@@ -25,7 +25,9 @@ Result<bool> Journal::IsStrong(ByteView pk) const {
 
 void Journal::NotePlan(const TreePlan& plan) {
   has_salvage_ = has_salvage_ || plan.has_salvage;
-  is_unfinished_ = is_unfinished_ || plan.is_unfinished;
+  if (plan.is_unfinished) {
+    state_.LeaveRecordUnfinished();
+  }
   content_job_count_ += plan.has_content_jobs ? 1 : 0;
   const auto strong = plan.items.lower_bound({kStrongKeysPk, {}});
   if (strong != plan.items.end() && strong->first.first == kStrongKeysPk) {
@@ -41,7 +43,7 @@ Task<Status> Journal::FinishRecord() {
 }
 
 Task<Status> Journal::FinishLocked() {
-  while (is_unfinished_) {
+  while (is_unfinished()) {
     co_await env::SleepFor(parts_.scheduler, 1);  // lets other tasks have the thread
     pb::Record head;
     KVFS_CO_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanNextPart(&head));
@@ -57,7 +59,9 @@ Task<Status> Journal::FinishLocked() {
       const std::unique_lock lock(tree_mutex_);
       KVFS_CO_RETURN_IF_ERROR(parts_.history->Apply(std::move(plan.writes), {}, change).status());
       NotePlan(plan);
-      is_unfinished_ = plan.is_unfinished;
+      if (!plan.is_unfinished) {
+        state_.FinishRecord();
+      }
     }
     ++part_count_;
     parts_.on_items(plan, head.session(), nullptr);
@@ -71,7 +75,7 @@ Task<Status> Journal::FinishLocked() {
 // ---- Copies ----
 
 Status Journal::DiscardTree() {
-  if (has_tree_) {
+  if (has_tree()) {
     KVFS_RETURN_IF_ERROR(KeepSalvage());
   }
   const std::unique_lock lock(tree_mutex_);
@@ -79,12 +83,12 @@ Status Journal::DiscardTree() {
                 replication::WriteOf(TablePrefix(Table::kState), kIncompleteState),
                 replication::WriteOf(TablePrefix(Table::kUnfinished), std::nullopt)};
   KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
-  has_tree_ = is_tree_current_ = is_complete_ = is_unfinished_ = false;
+  state_.DiscardTree();
   return parts_.history->Reset();
 }
 
 Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order) {
-  assert(!has_tree_ && CoversAll(records, extent_.floor) &&
+  assert(!has_tree() && CoversAll(records, extent_.floor) &&
          "the records to apply again are stored");
   RecordCursor cursor(store_, records, extent_.applied);
   while (true) {
@@ -112,19 +116,21 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
       RaiseFloorLocked(floor, order, {replication::WriteOf(TablePrefix(Table::kTreeCopy), held)}));
   copied_ = records;
   ++content_job_count_;
-  has_tree_ = true;
-  is_tree_current_ = CoversAll(extent_.applied, copied_);
+  state_.AdoptTree();
+  if (CoversAll(extent_.applied, copied_)) {
+    state_.CatchUpWithTree();
+  }
   return Status::Ok();
 }
 
 // ---- Withheld bytes ----
 
 Task<Result<bool>> Journal::TrimIfCopied(pb::Record* record) {
-  if (is_tree_current_) {
+  if (is_tree_current()) {
     co_return false;
   }
   const auto guard = co_await write_lock_.Lock();
-  if (!has_tree_) {
+  if (!has_tree()) {
     co_return CopyingError();
   }
   if (!Has(copied_, DotOf(*record))) {
@@ -138,7 +144,7 @@ Task<Status> Journal::RestoreBytes(client::ChunkRef file, Bytes supplied, uint64
   const Status admitted = co_await replication::AdmitEvenIfFull(store_, 2 * supplied.size());
   KVFS_CO_RETURN_IF_ERROR(admitted);
   const auto guard = co_await write_lock_.Lock();
-  if (!has_tree_) {
+  if (!has_tree()) {
     co_return CopyingError();
   }
   const client::RecordId as{{id, 1}, parts_.hybrid_clock->Now(parts_.clock->WallNanos())};
@@ -173,11 +179,11 @@ Status Journal::KeepSalvage() {
 
 Task<Status> Journal::RestateSalvage() {
   Bytes key = TablePrefix(Table::kSalvage);
-  while (has_salvage_ && is_tree_current_) {
+  while (has_salvage_ && is_tree_current()) {
     const auto guard = co_await write_lock_.Lock();
     const Status finished = co_await FinishLocked();
     KVFS_CO_RETURN_IF_ERROR(finished);
-    if (is_tree_current_) {
+    if (is_tree_current()) {
       KVFS_CO_RETURN_IF_ERROR(RestateNext(&key));
     }
   }
@@ -221,23 +227,23 @@ Status Journal::ApplyImport(TreePlan plan) {
   {
     const std::unique_lock lock(tree_mutex_);
     // The conversion itself only moves the items.
-    KVFS_RETURN_IF_ERROR((is_derived_ ? parts_.history->Apply(std::move(plan.writes), {}, {})
-                                      : store_->Apply(std::move(plan.writes), {}))
+    KVFS_RETURN_IF_ERROR((is_derived() ? parts_.history->Apply(std::move(plan.writes), {}, {})
+                                       : store_->Apply(std::move(plan.writes), {}))
                              .status());
     NotePlan(plan);
   }
-  if (is_derived_) {
+  if (is_derived()) {
     parts_.on_items(plan, 0, nullptr);
   }
   return Status::Ok();
 }
 
 Status Journal::BeginDeriving(std::vector<replication::StoreWrite> writes) {
-  assert(!is_derived_);
+  assert(!is_derived());
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
   writes.push_back(replication::WriteOf(TablePrefix(Table::kUnstashing), std::nullopt));
   KVFS_RETURN_IF_ERROR(RaiseFloorLocked(extent().applied, 0, std::move(writes)));
-  is_derived_ = true;
+  state_.BeginDeriving();
   return parts_.history->Reload();
 }
 
