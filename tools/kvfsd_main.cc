@@ -15,6 +15,7 @@
 #include "tools/common/log/trouble_log.h"
 #include "tools/kvfsd/damaged_store.h"
 #include "tools/kvfsd/node_flags.h"
+#include "tools/kvfsd/node_options.h"
 #include "tools/kvfsd/node_service.h"
 
 namespace kvfs::tools {

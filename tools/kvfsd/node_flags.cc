@@ -5,6 +5,7 @@
 #include "tools/common/cli/size.h"
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/config_file.h"
+#include "tools/kvfsd/node_options.h"
 
 namespace kvfs::tools {
 namespace {

@@ -93,12 +93,6 @@ struct NodeServiceOptions {
   std::function<Status(const ring::LayoutSpec& cluster)> check_join;
 };
 
-// kInvalidArgument: bounds, or a node that is no member.
-Status CheckNodeServiceOptions(const NodeServiceOptions& options);
-
-// Checks the files that the options name as a start would, without changing or locking anything.
-Status CheckNodeFiles(const NodeServiceOptions& options);
-
 // Fails if an HTTP server could not listen at `address` now; never with kBusy.
 Status CheckHttpCanListen(const std::string& address, bool insecure);
 

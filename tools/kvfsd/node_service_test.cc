@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "tools/kvfsd/node_options.h"
+
 namespace kvfs::tools {
 namespace {
 

@@ -19,6 +19,7 @@
 #include "tools/common/log/log.h"
 #include "tools/common/log/trouble_log.h"
 #include "tools/common/os/paths.h"
+#include "tools/kvfsd/node_options.h"
 #include "tools/mount/daemon/launcher.h"
 #include "tools/mount/daemon/mount_service.h"
 #include "tools/mount/daemon/own_node.h"
