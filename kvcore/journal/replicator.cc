@@ -316,7 +316,9 @@ Task<Result<bool>> Replicator::CatchUpWithMember() {
     const auto has_all = [&] { return journal_.HasApplied(records) && HasBaseOf(node); };
     const std::function<bool()> is_over = [&] { return has_all() || !progress_.IsReachable(node); };
     (void)co_await changed_.Await(is_over, kCompleteMicros);
-    KVFS_CO_RETURN_IF_ERROR(has_all() ? Status::Ok() : CopyingError());
+    if (!has_all()) {
+      co_return CopyingError();
+    }
     co_return true;
   }
   has_source_ = false;

@@ -52,7 +52,9 @@ Status CheckReadable(replication::LocalStore* store, const TreeReadRequest& requ
   replication::pb::ReadRequest read;
   for (int i = 0; i <= request.keys_size() && !realm.is_everything(); ++i) {
     read.set_pk(i < request.keys_size() ? request.keys(i).pk() : request.scan().pk());
-    KVFS_RETURN_IF_ERROR(read.pk().empty() ? Status::Ok() : CheckRead(&items, read, realm));
+    if (!read.pk().empty()) {
+      KVFS_RETURN_IF_ERROR(CheckRead(&items, read, realm));
+    }
   }
   return Status::Ok();
 }
@@ -67,8 +69,9 @@ Result<client::Commit> CommitOf(replication::LocalStore* store, const TreeCommit
   for (const Bytes& body : request.txns()) {
     KVFS_ASSIGN_OR_RETURN(const auto txn, replication::Parse<replication::pb::SubmitRequest>(body));
     commit.txns.push_back(replication::TxnOf(txn));
-    KVFS_RETURN_IF_ERROR(realm.is_everything() ? Status::Ok()
-                                               : CheckChange(&items, commit.txns.back(), realm));
+    if (!realm.is_everything()) {
+      KVFS_RETURN_IF_ERROR(CheckChange(&items, commit.txns.back(), realm));
+    }
   }
   for (const auto* chunks : {&request.puts(), &request.drops()}) {
     for (const TreeCommitRequest::Chunk& chunk : *chunks) {
@@ -290,9 +293,10 @@ Task<Status> TreeServer::ListJobs(LocalFirstClient* client, const TreeReadReques
                                   replication::Realm realm, TreeReadReply* reply) {
   constexpr uint32_t kMaxJobs = 100'000;
   const uint32_t limit = std::min(wanted->limit(), kMaxJobs);
-  KVFS_CO_ASSIGN_OR_RETURN(
-      const std::vector<client::WorkItem> jobs,
-      co_await client->DueWork(wanted->now_millis(), realm.is_everything() ? limit : kMaxJobs));
+  // The jobs of other realms are left out below, and must not use up the limit.
+  const uint32_t listed = realm.is_everything() ? limit : kMaxJobs;
+  KVFS_CO_ASSIGN_OR_RETURN(const std::vector<client::WorkItem> jobs,
+                           co_await client->DueWork(wanted->now_millis(), listed));
   replication::StoreItems items(shared_.journal->store());
   for (const client::WorkItem& job : jobs) {
     ByteView id = job.key.id;
@@ -422,13 +426,20 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
       result = {};
     }
   }
-  KVFS_CO_RETURN_IF_ERROR(result.status.code() == Code::kConflict ? Status::Ok() : result.status);
+  if (!result.status.ok() && result.status.code() != Code::kConflict) {
+    co_return result.status;
+  }
   AddOutcomes(result, txns, &reply);
   const Status told = co_await TellSeen(&request.terms(), served);
-  KVFS_CO_RETURN_IF_ERROR(told.ok() ? told : Status(Code::kOutcomeUnknown, told.message()));
+  // The commit may be applied by now, so no error may say that it has failed.
+  if (!told.ok()) {
+    co_return Status(Code::kOutcomeUnknown, told.message());
+  }
   if (result.status.ok()) {
     const Status held = co_await AwaitLevel(&request.terms());
-    KVFS_CO_RETURN_IF_ERROR(held.ok() ? held : Status(Code::kOutcomeUnknown, held.message()));
+    if (!held.ok()) {
+      co_return Status(Code::kOutcomeUnknown, held.message());
+    }
   }
   co_return reply;
 }

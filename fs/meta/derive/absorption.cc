@@ -39,6 +39,7 @@ bool Absorbs(const Subject& heir, const Subject& version) {
     return true;
   }
   const pb::Inode& own = version.record;
+  // An empty heir has nothing to offer, and the files of one commit are only sound together.
   if (!S_ISREG(own.mode()) || heir.record.size() == 0 || IsTied(own)) {
     return false;
   }
@@ -59,6 +60,8 @@ Reduction Reduce(size_t count, const std::function<bool(size_t heir, size_t vers
     if (heir != kept.end()) {
       continue;
     }
+    // It is kept, and takes the place of the best version that it absorbs, so that the work that
+    // ranked there keeps its rank.
     std::vector<size_t> rest;
     bool is_placed = false;
     for (const size_t one : kept) {

@@ -136,7 +136,9 @@ Task<FsResult<bool>> RunCleanupJobs(client::Client* client,
     }
     if (!changes.empty()) {
       const Errno committed = co_await changes.Commit(client);
-      KVFS_CO_RETURN_IF_ERROR(committed == kRetry ? Errno() : committed);
+      if (!committed.ok() && committed != kRetry) {
+        co_return committed;
+      }
       has_worked = true;
     }
   }

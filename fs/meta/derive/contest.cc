@@ -1,7 +1,9 @@
 #include "fs/meta/derive/contest.h"
 
 #include <algorithm>
+#include <cassert>
 #include <charconv>
+#include <map>
 #include <numeric>
 #include <set>
 
@@ -62,7 +64,22 @@ struct Rank {
   auto operator<=>(const Rank&) const = default;
 };
 
-// The steps of Contest(). Rivals are given by their index.
+// The order in which names are decided. A database's name is shorter than those of its companions,
+// so its versions have their names before their WALs and journals need them.
+struct Turn {
+  size_t length = 0;
+  Bytes name;
+
+  auto operator<=>(const Turn&) const = default;
+};
+
+// The steps of Contest(). Rivals are given by their index. For each name that is claimed:
+//   1. Companions leave for the names that follow from their databases' (LeavesWithDatabase).
+//   2. The other rivals are sorted by Rank.
+//   3. A rival that holds nothing of its own gets an heir (Unites, StandsFor).
+//   4. The best one keeps the name, and the rest get other names (OtherName).
+//   5. Notes tell the user of the conflict, or a writer of lines to join (WriteNotes).
+// The numbers of rules are those of doc/design/local-first.md.
 class Referee {
  public:
   Referee(const Arena& arena, const std::vector<Rival>& rivals) : arena_(arena), rivals_(rivals) {}
@@ -76,14 +93,13 @@ class Referee {
       if (claim(i).has_origin()) {
         *outcome.mutable_origin() = claim(i).origin();
       }
-      taken_.insert(claim(i).place().name());
+      taken_.insert(claim(i).place().name());  // so that no loser is given a claimed name
       is_beside_.push_back(claim(i).place().is_beside());
-      open_[KeyOf(claim(i).place().name())].push_back(i);
+      open_[TurnOf(claim(i).place().name())].push_back(i);
     }
-    // A database's name is shorter than those of its companions, and so is decided first.
     while (!open_.empty()) {
       auto next = open_.extract(open_.begin());
-      const Bytes& name = next.key().second;
+      const Bytes& name = next.key().name;
       std::erase_if(next.mapped(), [&](size_t i) { return LeavesWithDatabase(i, name); });
       Decide(name, std::move(next.mapped()));
     }
@@ -94,7 +110,7 @@ class Referee {
  private:
   using Group = std::vector<size_t>;
 
-  static std::pair<size_t, Bytes> KeyOf(const Bytes& name) { return {name.size(), name}; }
+  static Turn TurnOf(const Bytes& name) { return {.length = name.size(), .name = name}; }
   const pb::Claim& claim(size_t i) const { return *rivals_[i].claim; }
   const Subject& subject(size_t i) const { return *rivals_[i].subject; }
   const pb::Inode& record(size_t i) const { return subject(i).record; }
@@ -103,6 +119,7 @@ class Referee {
   bool IsRevived(size_t i) const { return claim(i).kind() == pb::Claim::REVIVED; }
 
   // Moves a companion to the name that follows from its database's. Returns whether it did.
+  // SQLite finds a WAL or journal by its name, and would apply it to any version there (rule 9).
   bool LeavesWithDatabase(size_t i, const Bytes& name) {
     if (claim(i).leader() == 0 || name != claim(i).place().name()) {
       return false;
@@ -111,16 +128,17 @@ class Referee {
       if (claim(leader).ino() == claim(i).leader() && !outcome(leader).name().empty() &&
           claim(leader).place().name() + claim(i).suffix() == name) {
         const Bytes beside = outcome(leader).name() + claim(i).suffix();
-        if (KeyOf(beside) <= KeyOf(name) && beside != name) {
-          break;
+        if (TurnOf(beside) < TurnOf(name)) {
+          break;  // that name has had its turn
         }
         if (beside != name) {
-          open_[KeyOf(beside)].push_back(i);
+          open_[TurnOf(beside)].push_back(i);
           taken_.insert(beside);
         }
         return beside != name;
       }
     }
+    // It cannot be beside its own database, so it must not be taken for another's.
     is_beside_[i] = true;
     return false;
   }
@@ -134,8 +152,8 @@ class Referee {
               .ino = claim(i).ino(),
               .seat = SeatId(claim(i))};
     if (IsDirectory(i)) {
-      rank.age = ~record(i).unit().worked_at();
-    } else if (arena_.is_in_trash) {  // versions are numbered as they were deleted
+      rank.age = ~record(i).unit().worked_at();  // the complement puts the latest first
+    } else if (arena_.is_in_trash) {             // versions are numbered as they were deleted
       rank.age = record(i).btime().set_at();
     } else {
       const auto [has_bytes, saved_at] = RankOf(record(i));
@@ -152,14 +170,18 @@ class Referee {
     if (group.size() > 1) {
       std::ranges::sort(group, {}, [this](size_t i) { return RankOfRival(i); });
     }
+    // Directories of one name are one union (rule 6). Files that add nothing to another are hidden,
+    // or the same `git fetch` on two machines would double each object.
     const Reduction reduction = Reduce(group.size(), [&](size_t heir, size_t other) {
       return IsDirectory(group[other]) ? heir == 0 && Unites(group[heir], group[other])
                                        : StandsFor(group[heir], group[other]);
     });
+    assert(!reduction.kept.empty() && "a rival is left out only for an heir that is kept");
     Group kept;
     for (const size_t one : reduction.kept) {
       const size_t i = kept.emplace_back(group[one]);
       outcome(i).set_name(kept.size() == 1 && !is_beside_[i] ? name : OtherName(name, i));
+      // Versions in the trash are no conflict. A copy or a pinned loser has its origin already.
       if (outcome(i).name() != name && !arena_.is_in_trash && !outcome(i).has_origin()) {
         *outcome(i).mutable_origin() =
             OriginOf(claim(kept.front()).ino(), FromProto(claim(i).place().named_by()));
@@ -168,12 +190,15 @@ class Referee {
         Inherit(i);
       }
     }
+    // A member of a union shows under the union's name. An absorbed file has no name.
     for (size_t one = 0; one < group.size(); ++one) {
       if (const size_t heir = group[reduction.heir[one]]; heir != group[one]) {
         outcome(group[one]).set_heir(claim(heir).ino());
         outcome(group[one]).set_name(IsDirectory(heir) ? outcome(heir).name() : Bytes());
       }
     }
+    // A file that has come back is normally listed as edited and deleted. If it has won the name
+    // from its replacement, `displaces` leaves that note out (render.cc).
     if (const size_t winner = kept.front(); claim(winner).competes()) {
       outcome(winner).set_displaces(
           std::ranges::any_of(group, [this](size_t i) { return !IsRevived(i) && !is_beside_[i]; }));
@@ -184,6 +209,9 @@ class Referee {
     decided_[name] = std::move(kept);
   }
 
+  // Two units stay apart, because the files of each are sound only together. `from` also stays
+  // apart if it has a quota, since the union has only that of `to`, or if the owner of `to` may not
+  // list it, since no mode could keep that owner out of the union.
   bool Unites(size_t to, size_t from) const {
     if (record(to).has_unit() && record(from).has_unit() &&
         record(to).unit().id() != record(from).unit().id()) {
@@ -202,6 +230,8 @@ class Referee {
            std::ranges::includes(subject(heir).xattrs, subject(other).xattrs);
   }
 
+  // A rival that cannot take the name hides none that can, or the name would vanish. In the trash,
+  // only an equal version replaces another.
   bool StandsFor(size_t heir, size_t other) const {
     if (!IsAlike(heir, other) || (is_beside_[heir] && !is_beside_[other])) {
       return false;
@@ -210,6 +240,8 @@ class Referee {
                               : Absorbs(subject(heir), subject(other));
   }
 
+  // Returns a free name for a rival that does not get `name`. It comes from stored values alone,
+  // so that all machines choose the same, and leaves room for the longest suffix of a companion.
   Bytes OtherName(const Bytes& name, size_t i) {
     constexpr size_t kRoom = kMaxNameBytes - ByteView("-journal").size();
     for (int number = 2; arena_.is_in_trash && number <= kMaxTrashVersions; ++number) {
@@ -237,6 +269,7 @@ class Referee {
                                (arena_.directory == kRootIno && outcome(i).name() == kTrashName));
   }
 
+  // Whether the lines of `other` can be joined into `log`.
   bool HasLinesFor(size_t log, size_t other) const {
     const pb::Inode& own = record(log);
     const pb::Inode& rival = record(other);
@@ -245,6 +278,7 @@ class Referee {
       version.set_ino(own.ino());
       return appended_lines::PlanJoin(own, version).has_value();
     }
+    // Joining must not show the lines to anybody who could not read them before.
     const bool has_same_readers = own.uid() == rival.uid() && own.gid() == rival.gid() &&
                                   (own.mode() & ~rival.mode() & (S_IRGRP | S_IROTH)) == 0;
     // A log that was deleted with lines in it is not the one that has its name now.
@@ -255,6 +289,8 @@ class Referee {
            appended_lines::PlanJoin(own, rival).has_value();
   }
 
+  // Versions of one inode differ by the record that wrote them, and others by the one that named
+  // them.
   void Note(size_t i, pb::ConflictNote* note) {
     const bool is_of_content = subject(i).source == note->ino() && !S_ISDIR(record(i).mode());
     AddToNote(is_of_content ? subject(i).stamp : FromProto(claim(i).place().named_by()), subject(i),
@@ -282,7 +318,9 @@ class Referee {
     return log;
   }
 
+  // Lines that can be joined need no decision by the user, so they are not listed as a conflict.
   void WriteNotes(const Group& kept) {
+    assert(kept.size() > 1 && "a note compares the winner with a loser");
     pb::ConflictNote conflict = NoteOn(kept.front());
     std::map<size_t, pb::ConflictNote> logs;
     for (size_t index = 1; index < kept.size(); ++index) {
@@ -329,6 +367,7 @@ class Referee {
     }
   }
 
+  // The conflict goes too, since the user could not find this version.
   void Hide(size_t i) {
     outcome(i).clear_name();
     std::erase_if(verdict_.conflicts, [&](const pb::ConflictNote& note) {
@@ -340,9 +379,9 @@ class Referee {
   const Arena& arena_;
   const std::vector<Rival>& rivals_;
   Verdict verdict_;
-  std::vector<bool> is_beside_;
-  std::set<Bytes> taken_;
-  std::map<std::pair<size_t, Bytes>, Group> open_;
+  std::vector<bool> is_beside_;     // for each rival: it may only get a conflict name
+  std::set<Bytes> taken_;           // the names that are claimed or given out
+  std::map<Turn, Group> open_;      // the names that are still to be decided
   std::map<Bytes, Group> decided_;  // for each name, the rivals that no other stands for
 };
 

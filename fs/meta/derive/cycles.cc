@@ -5,6 +5,21 @@
 
 namespace kvfs::fs::derive {
 
+namespace {
+
+// Of the directories in a cycle, the greatest gives up its place.
+struct Lateness {
+  // 0, 1 or more places remain. The last one is lost+found, so a directory goes there only if no
+  // member has anything better.
+  size_t places_left = 0;
+  uint64_t moved_at = 0;  // The latest move has closed the cycle.
+  Ino ino = 0;            // Makes the choice the same on every machine.
+
+  auto operator<=>(const Lateness&) const = default;
+};
+
+}  // namespace
+
 std::map<Ino, uint32_t> BreakCycles(const std::set<Ino>& starts, const PlacesLookup& places_of) {
   std::map<Ino, uint32_t> choices;
   const auto choice_of = [&](Ino ino) {
@@ -22,10 +37,9 @@ std::map<Ino, uint32_t> BreakCycles(const std::set<Ino>& starts, const PlacesLoo
     }
     return next;
   };
-  // The last resort is taken only if no member has anything better.
   const auto lateness = [&](Ino ino) {
     const size_t left = std::min<size_t>(places_of(ino).size() - next_of(ino), 2);
-    return std::tuple(left, claim_of(ino).place().moved_at(), ino);
+    return Lateness{.places_left = left, .moved_at = claim_of(ino).place().moved_at(), .ino = ino};
   };
   std::set<Ino> rooted{kRootIno};
   for (std::vector<Ino> open(starts.begin(), starts.end()); !open.empty();) {
@@ -41,6 +55,7 @@ std::map<Ino, uint32_t> BreakCycles(const std::set<Ino>& starts, const PlacesLoo
       continue;
     }
     path.erase(path.begin(), std::ranges::find(path, at));
+    assert(!path.empty() && "a walk that misses the root ends at a directory that it has seen");
     const Ino undone = std::ranges::max(path, {}, lateness);
     const uint32_t next = next_of(undone);
     assert(next < places_of(undone).size() && "the last places lead to the root");

@@ -185,9 +185,15 @@ void ApplyChange(const pb::FactChange& change, const pb::Stamp& stamp, Facts* pa
     *(*part->Add() = written).mutable_stamp() = stamp;
   }
   EraseStrayAnnotations(part);
+  // By register, and the latest sibling first, so that the order of arrival leaves no trace.
   std::sort(part->pointer_begin(), part->pointer_end(), [](const pb::Fact* a, const pb::Fact* b) {
-    return std::tuple(a->kind(), ByteView(a->key()), StampOf(*b)) <
-           std::tuple(b->kind(), ByteView(b->key()), StampOf(*a));
+    if (a->kind() != b->kind()) {
+      return a->kind() < b->kind();
+    }
+    if (a->key() != b->key()) {
+      return a->key() < b->key();
+    }
+    return StampOf(*b) < StampOf(*a);
   });
 }
 

@@ -35,6 +35,23 @@ pb::Claim ClaimOf(pb::Claim::Kind kind, Ino ino, const pb::Fact& value, const pb
   return claim;
 }
 
+// Only the contents of the first tier that has any compete for the file.
+enum class Tier : uint8_t {
+  kWork,       // somebody has written it, and nobody has deleted it since
+  kLastShown,  // spare, but the file had it when it was deleted
+  kSpare,      // holds no work of its own
+  kPinned,     // an operation has seen it as a copy, so it stays one (rule 7)
+};
+
+// Of the contents of one tier, the greatest stays in the file.
+struct ContentRank {
+  bool belongs_to_winner = false;   // A WAL or journal follows its database (rule 9).
+  bool has_bytes = false;           // An empty save never displaces content.
+  client::HybridTime saved_at = 0;  // The latest save wins.
+
+  auto operator<=>(const ContentRank&) const = default;
+};
+
 // The steps of ViewFile().
 class FileViewer {
  public:
@@ -168,9 +185,15 @@ class FileViewer {
   // file has no other, and spare ones only if it has no other that is not pinned.
   Contents Rank() {
     const auto tier = [](const Content& one) {
-      return one.pin != nullptr ? 3 : one.spare == nullptr ? 0 : one.spare->was_shown() ? 1 : 2;
+      if (one.pin != nullptr) {
+        return Tier::kPinned;
+      }
+      if (one.spare == nullptr) {
+        return Tier::kWork;
+      }
+      return one.spare->was_shown() ? Tier::kLastShown : Tier::kSpare;
     };
-    int best = view_.is_alive ? 3 : 2;
+    Tier best = view_.is_alive ? Tier::kPinned : Tier::kSpare;
     for (const Content& content : contents_) {
       best = std::min(best, tier(content));
     }
@@ -183,8 +206,12 @@ class FileViewer {
     if (rivals.size() < 2) {
       return rivals;
     }
+    // Stable, so that the order of the facts breaks a tie, which is the same on every machine.
     std::ranges::stable_sort(rivals, std::greater(), [this](const Content* one) {
-      return std::pair(BelongsToWinner(one->subject.record), RankOf(one->subject.record));
+      const auto [has_bytes, saved_at] = RankOf(one->subject.record);
+      return ContentRank{.belongs_to_winner = BelongsToWinner(one->subject.record),
+                         .has_bytes = has_bytes,
+                         .saved_at = saved_at};
     });
     const Reduction reduction = Reduce(rivals.size(), [&](size_t heir, size_t version) {
       return Absorbs(rivals[heir]->subject, rivals[version]->subject);
@@ -193,7 +220,10 @@ class FileViewer {
     for (const size_t kept : reduction.kept) {
       ranked.push_back(rivals[kept]);
     }
-    ranked.resize(best == 0 ? ranked.size() : 1);
+    assert(!ranked.empty() && "a content is left out only for an heir that is kept");
+    if (best != Tier::kWork) {
+      ranked.resize(1);  // only work is worth a new copy
+    }
     return ranked;
   }
 
@@ -229,6 +259,7 @@ class FileViewer {
         content.pin != nullptr ? SavedIn(*content.pin) : view_.self.value_or(copy);
     copy.source = file_.ref.ino;
     copy.xattrs = owner.xattrs;
+    // A copy gets no privileges: neither capabilities nor, below, the set-id bits.
     copy.xattrs.erase(Bytes(kCapabilityName));
     pb::Inode& record = copy.record;
     record.set_ino(CopyIno(file_.ref.ino, stamp.dot));

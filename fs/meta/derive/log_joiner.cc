@@ -77,10 +77,10 @@ Task<Errno> JoinPair(client::Client* client, ContentKeeper* contents, InodeRef l
   }
   const bool other_goes_first = is_copy && ContentTime(rival) < ContentTime(log.inode.record) &&
                                 appended_lines::PlanJoin(other.bytes.record, log.bytes.record);
-  KVFS_CO_ASSIGN_OR_RETURN(
-      const std::optional<FileBytes> joined,
-      co_await AppendMissing(contents, other_goes_first ? &other.bytes : &log.bytes,
-                             other_goes_first ? &log.bytes : &other.bytes));
+  auto* const first = other_goes_first ? &other.bytes : &log.bytes;
+  auto* const second = other_goes_first ? &log.bytes : &other.bytes;
+  KVFS_CO_ASSIGN_OR_RETURN(const std::optional<FileBytes> joined,
+                           co_await AppendMissing(contents, first, second));
   pb::Inode& record = log.inode.record;
   const pb::Inode before = record;
   const Bytes& inline_bytes = joined.has_value() ? joined->inline_bytes : log.bytes.inline_bytes;

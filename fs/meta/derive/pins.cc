@@ -1,6 +1,7 @@
 #include "fs/meta/derive/pins.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "fs/meta/derive/absorption.h"
 #include "fs/meta/model/appended_lines.h"
@@ -45,6 +46,15 @@ enum class Fix : uint8_t {
   kNone,
 };
 
+// A correction that has been made to one seat.
+struct MadeFix {
+  Fix fix = Fix::kNone;
+  Ino ino = 0;
+  Bytes seat;
+
+  auto operator<=>(const MadeFix&) const = default;
+};
+
 // The steps of ConfineTo().
 class Confiner {
  public:
@@ -61,8 +71,9 @@ class Confiner {
       if (corrections_.empty()) {
         return;
       }
+      assert(best_ != Fix::kNone && "Propose() sets the kind with each correction");
       for (auto& [node, seat] : corrections_) {
-        made_.emplace(best_, node->facts.ref.ino, SeatId(seat.claim()));
+        made_.insert(MadeFix{best_, node->facts.ref.ino, SeatId(seat.claim())});
         (best_ == Fix::kBury ? BurySeat : PinSeat)(node, std::move(seat), draft_);
       }
     }
@@ -70,7 +81,7 @@ class Confiner {
 
  private:
   bool IsMade(Fix fix, const Node* node, const pb::Seat& seat) const {
-    return made_.contains({fix, node->facts.ref.ino, SeatId(seat.claim())});
+    return made_.contains(MadeFix{fix, node->facts.ref.ino, SeatId(seat.claim())});
   }
 
   void Propose(Fix fix, Node* node, const pb::Seat& seat) {
@@ -227,7 +238,7 @@ class Confiner {
   Workspace* const workspace_;
   Fix best_ = Fix::kNone;
   std::vector<std::pair<Node*, pb::Seat>> corrections_;  // all of the kind `best_`
-  std::set<std::tuple<Fix, Ino, Bytes>> made_;
+  std::set<MadeFix> made_;
   std::map<Ino, std::map<Bytes, const pb::Seat*>> heirs_;
 };
 

@@ -229,9 +229,12 @@ Result<bool> BatchSaver::SaveOnce(const Bytes& subject, int64_t tag,
 // Without this row, the chunk would seem to be needed by all earlier moments.
 Status BatchSaver::SaveNewChunk(const client::ChunkDrop& chunk, int64_t tag) {
   const Bytes key = replication::ChunkDataKey(chunk.id);
-  KVFS_ASSIGN_OR_RETURN(const bool is_here, chunk_data_.contains(key)
-                                                ? chunk_data_[key]
-                                                : rows_->store()->Contains(key));
+  bool is_here = false;
+  if (chunk_data_.contains(key)) {
+    is_here = chunk_data_[key];
+  } else {
+    KVFS_ASSIGN_OR_RETURN(is_here, rows_->store()->Contains(key));
+  }
   const Bytes subject = ChunkSubject(chunk.id, chunk.ref.ino);
   KVFS_ASSIGN_OR_RETURN(const std::vector<Row> rows, rows_->Of(subject));
   // It is new to its author, but this machine may have written the same.
@@ -276,7 +279,10 @@ Status BatchSaver::Save(int64_t tag) {
     } else if (owner != owners_.end() && !owner->second.is_shown()) {
       // A deleted file is taken apart later. Only the moments at which it had a name need that.
       const InodeRef file{item.subject.owner, item.subject.home};
-      KVFS_ASSIGN_OR_RETURN(const int64_t last, item.subject.is_record() ? 0 : LastShown(file));
+      int64_t last = 0;
+      if (!item.subject.is_record()) {
+        KVFS_ASSIGN_OR_RETURN(last, LastShown(file));
+      }
       std::optional<pb::SavedItem> saved;
       if (item.before.has_value()) {
         (saved = Saved())->set_value(*item.before);

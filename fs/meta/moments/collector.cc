@@ -244,7 +244,10 @@ Task<Status> Collector::RunSweep() {
   Sweep sweep(rows_, std::move(plan));
   for (bool has_more = true; has_more;) {
     const Status admitted = co_await replication::AdmitEvenIfFull(host_->store, kSweepWriteBytes);
-    KVFS_CO_RETURN_IF_ERROR(job_.is_stopping() ? Stopping() : admitted);
+    if (job_.is_stopping()) {
+      co_return Stopping();
+    }
+    KVFS_CO_RETURN_IF_ERROR(admitted);
     KVFS_CO_ASSIGN_OR_RETURN(has_more, sweep.Step());
     co_await env::SleepFor(host_->scheduler, 1);  // lets other tasks have the thread
   }

@@ -133,8 +133,11 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joine
   if (request->has_list() || request->has_choose()) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto guard, co_await collector_.Settle());
     const Versions versions(&rows_, &log_, collector_.sweep() + 1);
-    KVFS_CO_RETURN_IF_ERROR(request->has_list() ? versions.List(request->list(), joined, reply)
-                                                : versions.Choose(request->choose(), reply));
+    if (request->has_list()) {
+      KVFS_CO_RETURN_IF_ERROR(versions.List(request->list(), joined, reply));
+    } else {
+      KVFS_CO_RETURN_IF_ERROR(versions.Choose(request->choose(), reply));
+    }
     if (request->choose().lists_changed()) {
       KVFS_CO_ASSIGN_OR_RETURN(const auto changed, ChangedDirectories(rows_, reply->view().tag()));
       if (changed.has_value()) {

@@ -26,14 +26,19 @@ uint64_t NumberAt(ByteView key, size_t offset) {
   return number;
 }
 
-// Returns the subject and the tag.
-Result<std::pair<ByteView, int64_t>> SplitRowKey(ByteView key) {
+struct RowKeyParts {
+  ByteView subject;
+  int64_t tag = 0;
+};
+
+Result<RowKeyParts> SplitRowKey(ByteView key) {
   const bool is_chunk = key.starts_with(PrefixOf(Table::kChunk));
   if (key.size() < kTableBytes + (is_chunk ? sizeof(client::ChunkId) : 1) + 2 * kNumberBytes + 1) {
     return MalformedRow();
   }
   const size_t tag_at = key.size() - kNumberBytes;
-  return std::pair(key.substr(0, tag_at), static_cast<int64_t>(NumberAt(key, tag_at)));
+  return RowKeyParts{.subject = key.substr(0, tag_at),
+                     .tag = static_cast<int64_t>(NumberAt(key, tag_at))};
 }
 
 Result<std::optional<pb::SavedItem>> ParseSaved(ByteView stored) {
@@ -60,8 +65,8 @@ Result<std::optional<Bytes>> SeekRow(replication::StoreIterator* rows, ByteView 
                                      int64_t tag) {
   for (; rows->Valid(); rows->Next()) {
     KVFS_ASSIGN_OR_RETURN(const auto key, SplitRowKey(rows->key()));
-    const ByteView ck = ParseSubject(key.first).ck;
-    if (key.second >= tag && ck >= begin && ck < end) {
+    const ByteView ck = ParseSubject(key.subject).ck;
+    if (key.tag >= tag && ck >= begin && ck < end) {
       return std::optional(Bytes(ck));
     }
   }
@@ -192,8 +197,9 @@ Status Rows::ScanAt(Ino home, const Bytes& begin, const Bytes& end, uint32_t lim
     }
     const Bytes shown = present->Valid() ? Bytes(present->key().substr(prefix.size())) : end;
     const Bytes ck = std::min(saved.value_or(end), shown);
-    KVFS_ASSIGN_OR_RETURN(auto value,
-                          saved == ck ? ValueOfRow(rows->value()) : ValueOfItem(present->value()));
+    // An item that has changed since the moment has a row. Any other is still as it was then.
+    auto found = saved == ck ? ValueOfRow(rows->value()) : ValueOfItem(present->value());
+    KVFS_ASSIGN_OR_RETURN(auto value, std::move(found));
     if (value.has_value()) {
       bytes += value->size();
       pb::MomentReply::Item* const item = reply->add_items();
@@ -221,14 +227,14 @@ Result<Bytes> Rows::Visit(const Bytes& begin, const Bytes& end, const Visitor& v
   const auto stored = store()->Scan(begin, end);
   while (stored->Valid()) {
     KVFS_ASSIGN_OR_RETURN(const auto first, SplitRowKey(stored->key()));
-    const Bytes subject(first.first);
+    const Bytes subject(first.subject);
     const Subject parsed = ParseSubject(subject);
     const bool loads = parsed.is_chunk() || parsed.is_entry() || parsed.is_record();
     std::vector<Row> rows;
     for (; stored->Valid() && stored->key().starts_with(subject); stored->Next()) {
       KVFS_ASSIGN_OR_RETURN(const auto key, SplitRowKey(stored->key()));
       Row& row = rows.emplace_back(
-          Row{.tag = key.second, .bytes = stored->key().size() + stored->value().size()});
+          Row{.tag = key.tag, .bytes = stored->key().size() + stored->value().size()});
       if (loads) {
         KVFS_ASSIGN_OR_RETURN(row.saved, ParseSaved(stored->value()));
       } else if (!stored->value().empty()) {

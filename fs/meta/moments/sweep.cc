@@ -142,8 +142,11 @@ Result<bool> Sweep::Step() {
   Writes writes;
   size_t visited = 0;
   const auto visit = [&](ByteView key, const std::vector<Row>& rows) -> Result<bool> {
-    KVFS_RETURN_IF_ERROR(pass_ == 0 ? FindLastVersion(ParseSubject(key), rows)
-                                    : SweepSubject(key, rows, &writes));
+    if (pass_ == 0) {
+      KVFS_RETURN_IF_ERROR(FindLastVersion(ParseSubject(key), rows));
+    } else {
+      KVFS_RETURN_IF_ERROR(SweepSubject(key, rows, &writes));
+    }
     return (visited += rows.size()) < kRowsPerStep;
   };
   KVFS_ASSIGN_OR_RETURN(next_, rows_->Visit(std::max(next_, table), end, visit));

@@ -246,7 +246,9 @@ Task<FsResult<uint64_t>> History::Purge(Bytes path, Credentials reader) {
   });
   Errno done = co_await walk.Run(path);
   parts_.run_jobs_soon();
-  KVFS_CO_RETURN_IF_ERROR(done == Errno(ENOENT) ? Errno() : done);
+  if (!done.ok() && done != Errno(ENOENT)) {
+    co_return done;
+  }
   if (parts_.recorder->uses_moments()) {
     // Each node sees the order as it applies the first commit, so the item need not stay.
     const Bytes order = MomentPathOf(*parts_.client, path, reader).SerializeAsString();
@@ -256,7 +258,9 @@ Task<FsResult<uint64_t>> History::Purge(Bytes path, Credentials reader) {
       KVFS_CO_RETURN_IF_ERROR(done);
     }
     const auto left = co_await List(path, reader, 0);  // waits for this node's purge
-    KVFS_CO_RETURN_IF_ERROR(left.ok() || left.error() == Errno(ENOENT) ? Errno() : left.error());
+    if (!left.ok() && left.error() != Errno(ENOENT)) {
+      co_return left.error();
+    }
   }
   const Status synced = co_await parts_.client->Sync();
   KVFS_CO_RETURN_IF_ERROR(ToErrno(synced));
@@ -367,7 +371,9 @@ Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
   if (!request->to.has_value()) {
     KVFS_CO_ASSIGN_OR_RETURN(outcome->in_use,
                              co_await FindFileInUse(&parts_, *request, &open.past, &changed));
-    KVFS_CO_RETURN_IF_ERROR(Errno(outcome->in_use.has_value() ? ETXTBSY : 0));
+    if (outcome->in_use.has_value()) {
+      co_return Errno(ETXTBSY);
+    }
   }
   for (const Bytes& path : changed) {
     const auto directory = co_await FindPath(parts_.names, path);

@@ -154,7 +154,9 @@ Task<FsResult<std::optional<PastFile>>> PastTree::FindRenamed(Ino directory, Byt
   const InodeRef parent{.ino = directory, .home = directory};
   const auto present = co_await past_.present->Lookup(parent, std::move(name));
   if (!present.ok()) {
-    KVFS_CO_RETURN_IF_ERROR(present.error() == Errno(ENOENT) ? Errno() : present.error());
+    if (present.error() != Errno(ENOENT)) {
+      co_return present.error();
+    }
     co_return std::optional<PastFile>();
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto then, co_await LoadIntact(client_, present->ref));

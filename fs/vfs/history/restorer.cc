@@ -1,6 +1,5 @@
 #include "fs/vfs/history/restorer.h"
 
-#include <tuple>
 #include <utility>
 #include "fs/meta/model/conflict.h"
 #include "fs/meta/model/names.h"
@@ -13,14 +12,15 @@ namespace {
 constexpr size_t kFilesPerCommit = 128;
 constexpr uint64_t kBytesPerCommit = 512U << 10;
 
-auto AccessOf(const pb::Inode& record) {
-  return std::tuple(record.mode(), record.uid(), record.gid());
+bool HaveSameAccess(const pb::Inode& a, const pb::Inode& b) {
+  return a.mode() == b.mode() && a.uid() == b.uid() && a.gid() == b.gid();
 }
 
 // A copy keeps the stamp of its mtime, which each write renews.
-auto StampOf(const pb::Inode& record) {
-  return std::tuple(record.size(), record.rdev(), MicrosOf(record.mtime()), record.mtime().set_at(),
-                    record.writer());
+bool HaveSameStamp(const pb::Inode& a, const pb::Inode& b) {
+  return a.size() == b.size() && a.rdev() == b.rdev() &&
+         MicrosOf(a.mtime()) == MicrosOf(b.mtime()) && a.mtime().set_at() == b.mtime().set_at() &&
+         a.writer() == b.writer();
 }
 
 }  // namespace
@@ -34,8 +34,8 @@ Restorer::Restorer(const Parts* parts, client::Client* past, bool rejoins_links)
 
 Task<FsResult<bool>> Restorer::Matches(const PastFile* past, const LoadedInode* present) {
   const pb::Inode& record = past->source.record;
-  if (AccessOf(record) != AccessOf(present->record) ||
-      (!past->is_directory() && StampOf(record) != StampOf(present->record))) {
+  if (!HaveSameAccess(record, present->record) ||
+      (!past->is_directory() && !HaveSameStamp(record, present->record))) {
     co_return false;
   }
   KVFS_CO_ASSIGN_OR_RETURN(const Xattrs xattrs, co_await ReadXattrs(parts_->client, present));
@@ -209,8 +209,9 @@ Task<Errno> Restorer::SetAttributes(const PastFile* past, const LoadedInode* pre
   }
   SetAttrRequest request;
   request.set_mode = request.set_uid = request.set_gid = true;
-  std::tie(request.mode, request.uid, request.gid) = AccessOf(past->source.record);
-  request.mode &= 07777;
+  request.mode = past->source.record.mode() & 07777;
+  request.uid = past->source.record.uid();
+  request.gid = past->source.record.gid();
   const auto set = co_await parts_->names->SetAttr(present->ref, request, Credentials());
   parts_->forget_attributes(present->ref.ino);
   co_return set.ok() ? Errno() : set.error();

@@ -271,7 +271,10 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
   }
   ancestors_.pop_back();
   const Errno flushed = co_await restorer_.Flush();
-  KVFS_CO_RETURN_IF_ERROR(flushed.ok() ? done : Errno(ECANCELED));  // Run() returns the cause
+  if (!flushed.ok()) {
+    co_return Errno(ECANCELED);  // Run() returns the cause
+  }
+  KVFS_CO_RETURN_IF_ERROR(done);
   if (past == nullptr || request_.is_dry_run || only_brings_back) {
     co_return Errno();
   }
@@ -318,8 +321,9 @@ Task<Errno> Rewinder::RewindFamily(const PastFile* past, const Target* target, S
   std::vector<Slot> after;   // to be restored
   for (const Bytes& name : beside) {
     const bool is_index = sqlite::ParseCompanion(name)->kind == sqlite::Companion::kWalIndex;
-    KVFS_CO_ASSIGN_OR_RETURN(Slot companion,
-                             co_await ReadSlot(is_index ? nullptr : past, target, name));
+    // A WAL index is never restored: SQLite makes a new one from the WAL.
+    const auto source = is_index ? nullptr : past;
+    KVFS_CO_ASSIGN_OR_RETURN(Slot companion, co_await ReadSlot(source, target, name));
     if (companion.past.has_value() && !(companion.past->is_exact && slot.past->is_exact)) {
       companion.past.reset();
       slot.past->is_exact = false;

@@ -1,17 +1,22 @@
 #include "fs/vfs/history/timeline.h"
 
 #include <algorithm>
-#include <utility>
+#include <iterator>
 
 namespace kvfs::fs::history {
 namespace {
 
-// Returns the last change up to `at` and the first after it. Either may be null.
-std::pair<const Entry*, const Entry*> Around(const Entries& entries, int64_t at) {
+// The changes on both sides of a time. Either may be null.
+struct Neighbours {
+  const Entry* last = nullptr;  // the last one up to that time
+  const Entry* next = nullptr;  // the first one after it, which has saved what it replaced
+};
+
+Neighbours Around(const Entries& entries, int64_t at) {
   const auto next = std::ranges::find_if(
       entries, [at](const StoredEntry& one) { return one.entry.until() > at; });
-  return {next == entries.begin() ? nullptr : &std::prev(next)->entry,
-          next == entries.end() ? nullptr : &next->entry};
+  return {.last = next == entries.begin() ? nullptr : &std::prev(next)->entry,
+          .next = next == entries.end() ? nullptr : &next->entry};
 }
 
 }  // namespace

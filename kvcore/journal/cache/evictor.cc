@@ -12,7 +12,11 @@
 namespace kvfs::journal {
 namespace {
 
-using ReusedFiles = std::map<Evictor::File, std::pair<UseRank, uint64_t>>;  // with cached bytes
+struct ReusedFile {
+  UseRank rank;
+  uint64_t cached_bytes = 0;
+};
+using ReusedFiles = std::map<Evictor::File, ReusedFile>;
 
 // Orders the files as a segmented LRU list does: the best of `reused` that fit into `room` go last,
 // and the others go by age among the files of `by_age`.
@@ -20,11 +24,11 @@ std::vector<Evictor::File> OrderVictims(std::set<std::pair<int64_t, Evictor::Fil
                                         const ReusedFiles& reused, uint64_t room) {
   std::multimap<UseRank, Evictor::File, std::greater<>> best_first;
   for (const auto& [file, one] : reused) {
-    best_first.emplace(one.first, file);
+    best_first.emplace(one.rank, file);
   }
   std::vector<Evictor::File> order;  // reversed
   for (const auto& [rank, file] : best_first) {
-    if (const uint64_t bytes = reused.at(file).second; bytes <= room) {
+    if (const uint64_t bytes = reused.at(file).cached_bytes; bytes <= room) {
       room -= bytes;
       order.push_back(file);
     } else {
@@ -67,7 +71,9 @@ Task<Result<Evictor::Survey>> Evictor::TakeSurvey(uint64_t protected_bytes) {
       }
       (is_pinned ? survey.usage.pinned_bytes : survey.usage.cached_bytes) += entry.bytes;
       if (!is_pinned && rank.reuse != UseRank::Reuse::kNone) {
-        reused[current.second] = {rank, reused[current.second].second + entry.bytes};
+        ReusedFile& file = reused[current.second];
+        file.rank = rank;
+        file.cached_bytes += entry.bytes;
       } else if (!is_pinned) {
         by_age.erase(current);
         current.first = std::max(current.first, entry.millis);

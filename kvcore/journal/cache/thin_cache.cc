@@ -112,7 +112,10 @@ Task<Result<Bytes>> ThinCache::Fetch(client::ChunkId id, client::ChunkRef ref) {
   KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes, co_await Download(id, ref));
   if (!keeper_.is_stuck()) {
     const Status stored = co_await Store(id, ref, bytes);
-    KVFS_CO_RETURN_IF_ERROR(stored.code() == Code::kNoSpace ? Status::Ok() : stored);
+    // The reader has its bytes, even if the cache has no room for them.
+    if (!stored.ok() && stored.code() != Code::kNoSpace) {
+      co_return stored;
+    }
   }
   co_return bytes;
 }

@@ -60,9 +60,8 @@ Result<ReferenceKeeper::Need> ReferenceKeeper::NeedOf(const pb::PendingDrop& dro
   }
   const client::ChunkDrop chunk{IdOf(drop.reference()), RefOf(drop.reference())};
   // A mount that frees a deleted file ahead of its facts guards the drops.
-  KVFS_ASSIGN_OR_RETURN(const Chunks tops, shared_.journal->tree()->TopChunks(
-                                               chunk.ref, drop.has_guard() ? Kept::kUnlessDeleted
-                                                                           : Kept::kWithAncestor));
+  const Kept kept = drop.has_guard() ? Kept::kUnlessDeleted : Kept::kWithAncestor;
+  KVFS_ASSIGN_OR_RETURN(const Chunks tops, shared_.journal->tree()->TopChunks(chunk.ref, kept));
   return Find(chunk, tops);
 }
 
@@ -123,8 +122,10 @@ Task<Result<bool>> ReferenceKeeper::Adopt(Chunks tops, Fetches fetches) {
       }
     }
   }
-  KVFS_CO_RETURN_IF_ERROR(shared_.is_closing() ? Status::Unavailable("the node is stopping")
-                                               : worst);
+  if (shared_.is_closing()) {
+    co_return Status::Unavailable("the node is stopping");
+  }
+  KVFS_CO_RETURN_IF_ERROR(worst);
   co_return has_all;
 }
 
@@ -174,7 +175,10 @@ Task<Status> ReferenceKeeper::Release(const pb::ContentJob* job) {
       KVFS_CO_ASSIGN_OR_RETURN(
           const bool is_there,
           shared_.journal->store()->Contains(replication::ChunkRefKey(chunk.id, chunk.ref)));
-      KVFS_CO_ASSIGN_OR_RETURN(const Need need, is_there ? Find(chunk, tops) : Need::kNamed);
+      if (!is_there) {
+        continue;
+      }
+      KVFS_CO_ASSIGN_OR_RETURN(const Need need, Find(chunk, tops));
       if (need == Need::kNamed) {
         continue;
       }
@@ -271,7 +275,9 @@ Task<Status> ReferenceKeeper::AddJobsForAllFiles() {
     KVFS_CO_RETURN_IF_ERROR(admitted);
     KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
     const bool goes_on = co_await shared_.Sleep(1);  // lets other tasks have the thread
-    KVFS_CO_RETURN_IF_ERROR(goes_on ? Status::Ok() : Status::Unavailable("the node is stopping"));
+    if (!goes_on) {
+      co_return Status::Unavailable("the node is stopping");
+    }
   }
   shared_.journal->NoteContentJobs();
   co_return rows->status();

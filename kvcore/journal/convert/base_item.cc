@@ -1,7 +1,6 @@
 #include "kvcore/journal/convert/base_item.h"
 
 #include <algorithm>
-#include <tuple>
 
 #include "kvcore/base/hash.h"
 #include "kvcore/journal/log/pending_item.h"
@@ -16,10 +15,13 @@ using versioning::Sibling;
 using versioning::VersionedValue;
 
 bool HasLaterTrunk(const pb::BaseKey& a, const pb::BaseKey& b) {
-  const auto rank = [](const pb::BaseKey& key) {
-    return std::tuple(key.has_state(), FromProto(key.state()), key.is_carried());
-  };
-  return rank(b) < rank(a);
+  if (a.has_state() != b.has_state()) {
+    return a.has_state();  // any trunk is later than none
+  }
+  if (FromProto(a.state()) != FromProto(b.state())) {
+    return FromProto(b.state()) < FromProto(a.state());
+  }
+  return a.is_carried() && !b.is_carried();  // a carried intent comes on top of that state
 }
 
 Result<VersionedValue> TrunkOf(const pb::BaseItem& item) {

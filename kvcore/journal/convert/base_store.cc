@@ -175,8 +175,8 @@ Status BaseStore::JoinPart(const BasePart& part, const pb::BaseKey& own, Joined*
     const bool is_theirs = other != part.items.end() && other->first == ck;
     const ByteView stored = is_own ? rows->value() : ByteView();
     KVFS_ASSIGN_OR_RETURN(const auto before, ParseBaseRow<pb::BaseItem>(stored));
-    KVFS_ASSIGN_OR_RETURN(pb::BaseItem after,
-                          JoinItems({own, before}, {part.key, is_theirs ? other->second : absent}));
+    const pb::BaseItem& theirs = is_theirs ? other->second : absent;
+    KVFS_ASSIGN_OR_RETURN(pb::BaseItem after, JoinItems({own, before}, {part.key, theirs}));
     if (after.SerializeAsString() != stored) {
       (*joined)[{part.pk, ck}] = std::move(after);
     }
@@ -222,7 +222,10 @@ Status BaseStore::Join(const std::vector<BasePart>& parts) {
       writes.push_back(WriteOf(BaseKeyName(part.pk), key.SerializeAsString()));
     }
   }
-  KVFS_ASSIGN_OR_RETURN(TreePlan plan, joined.empty() ? TreePlan() : PlanTree(joined));
+  TreePlan plan;
+  if (!joined.empty()) {
+    KVFS_ASSIGN_OR_RETURN(plan, PlanTree(joined));
+  }
   for (const auto& [name, item] : joined) {
     writes.push_back(
         WriteOf(BaseItemName(name.first, name.second),

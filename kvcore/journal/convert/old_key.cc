@@ -173,9 +173,10 @@ Result<pb::BaseItem> OldKey::TakeItem(const Bytes& ck) {
   }
   if (!carried.empty()) {
     const versioning::Sibling& written = carried.mapped();
-    KVFS_ASSIGN_OR_RETURN(VersionedValue value, item.trunk().empty()
-                                                    ? VersionedValue()
-                                                    : versioning::Decode(item.trunk()));
+    VersionedValue value;
+    if (!item.trunk().empty()) {
+      KVFS_ASSIGN_OR_RETURN(value, versioning::Decode(item.trunk()));
+    }
     // A merge may have added a value since the intent's preconditions were checked.
     std::erase_if(value.siblings, [&](const auto& one) { return one.time <= written.time; });
     value = versioning::Merge(value, {.siblings = {written}, .context = {written.dot}});
@@ -185,8 +186,10 @@ Result<pb::BaseItem> OldKey::TakeItem(const Bytes& ck) {
     }
   }
   if (!branch.empty()) {
-    KVFS_ASSIGN_OR_RETURN(PendingItem pending,
-                          item.pending().empty() ? PendingItem() : DecodePending(item.pending()));
+    PendingItem pending{};
+    if (!item.pending().empty()) {
+      KVFS_ASSIGN_OR_RETURN(pending, DecodePending(item.pending()));
+    }
     KVFS_ASSIGN_OR_RETURN(const VersionedValue accepted, versioning::Decode(branch));
     pending.value = versioning::Merge(pending.value, accepted);
     item.set_pending(pending.value.siblings.empty() ? Bytes() : EncodePending(pending));
@@ -199,7 +202,9 @@ Result<BasePart> OldKey::Next(size_t max_items) {
   while (true) {
     Bytes ck = carried_.empty() ? Bytes() : carried_.begin()->first;
     for (const Cursor* const cursor : {&trunk_, &pending_, &branch_}) {
-      KVFS_RETURN_IF_ERROR(cursor->rows != nullptr ? cursor->rows->status() : Status::Ok());
+      if (cursor->rows != nullptr) {
+        KVFS_RETURN_IF_ERROR(cursor->rows->status());
+      }
       if (cursor->Valid() && (ck.empty() || cursor->ck() < ck)) {
         ck = cursor->ck();
       }

@@ -226,10 +226,11 @@ Result<TreePlan> Journal::PlanImport(const std::vector<client::ItemKey>& changed
 Status Journal::ApplyImport(TreePlan plan) {
   {
     const std::unique_lock lock(tree_mutex_);
-    // The conversion itself only moves the items.
-    KVFS_RETURN_IF_ERROR((is_derived() ? parts_.history->Apply(std::move(plan.writes), {}, {})
-                                       : store_->Apply(std::move(plan.writes), {}))
-                             .status());
+    if (is_derived()) {
+      KVFS_RETURN_IF_ERROR(parts_.history->Apply(std::move(plan.writes), {}, {}).status());
+    } else {  // the conversion itself only moves the items
+      KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+    }
     NotePlan(plan);
   }
   if (is_derived()) {

@@ -26,8 +26,7 @@ Task<Result<pb::TurnReply>> LockTurns::Ask(env::NodeId arbiter, pb::TurnRequest 
   co_return ParseMessage<pb::TurnReply>(answer);
 }
 
-Task<Result<std::pair<env::NodeId, pb::TurnReply>>> LockTurns::AskFirst(
-    const pb::TurnRequest* request) {
+Task<Result<LockTurns::Answer>> LockTurns::AskFirst(const pb::TurnRequest* request) {
   const std::vector<env::NodeId> members =
       shared_.progress->HubsFirst(shared_.members->Get()->nodes);
   for (const env::NodeId member : members) {
@@ -37,26 +36,26 @@ Task<Result<std::pair<env::NodeId, pb::TurnReply>>> LockTurns::AskFirst(
     if (shared_.progress->IsConnected(member)) {
       Result<pb::TurnReply> reply = co_await Ask(member, *request);
       if (reply.ok()) {
-        co_return std::pair(member, std::move(*reply));
+        co_return Answer{.arbiter = member, .reply = std::move(*reply)};
       }
     }
   }
   KVFS_CO_ASSIGN_OR_RETURN(pb::TurnReply own, Serve(shared_.self(), *request));
-  co_return std::pair(shared_.self(), std::move(own));
+  co_return Answer{.arbiter = shared_.self(), .reply = std::move(own)};
 }
 
 Task<Result<env::NodeId>> LockTurns::Take(client::ItemKey key, int64_t deadline) {
   const pb::TurnRequest request = RequestFor(key);
   while (shared_.Now() < deadline && !shared_.is_closing()) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto answer, co_await AskFirst(&request));
-    const Frontier earlier = replication::FromProto(answer.second.records());
+    const Frontier earlier = replication::FromProto(answer.reply.records());
     const std::function<bool()> has_earlier = [&] { return shared_.journal->HasApplied(earlier); };
-    if (!answer.second.is_granted()) {
+    if (!answer.reply.is_granted()) {
       (void)co_await shared_.Sleep(kFirstGatherMicros);
     } else if (has_earlier()) {
-      co_return answer.first;
+      co_return answer.arbiter;
     } else {
-      co_await End(answer.first, key, /*has_changed=*/false);
+      co_await End(answer.arbiter, key, /*has_changed=*/false);
       (void)co_await shared_.changed->Await(has_earlier, kMaintainMicros);
     }
   }

@@ -34,9 +34,14 @@ class LockTurns {
     Dot change{};
   };
 
+  struct Answer {
+    env::NodeId arbiter = 0;
+    pb::TurnReply reply;
+  };
+
   Task<Result<pb::TurnReply>> Ask(env::NodeId arbiter, pb::TurnRequest request);
   // Tries each arbiter in order, up to this node itself.
-  Task<Result<std::pair<env::NodeId, pb::TurnReply>>> AskFirst(const pb::TurnRequest* request);
+  Task<Result<Answer>> AskFirst(const pb::TurnRequest* request);
   // Whether some reachable member may still get the change from its author.
   bool IsUnderWay(const Turn& turn) const;
 

@@ -147,7 +147,9 @@ Task<Status> Converter::ConvertKeys(const OldKeys* keys) {
 Task<Status> Converter::JoinParts(std::vector<BasePart>* parts) {
   co_await env::SleepFor(shared_.scheduler, 0);
   const Status admitted = co_await shared_.journal->store()->Admit(3 * BytesIn(*parts));
-  KVFS_CO_RETURN_IF_ERROR(parts->empty() ? Status::Ok() : admitted);
+  if (!parts->empty()) {
+    KVFS_CO_RETURN_IF_ERROR(admitted);
+  }
   co_return shared_.is_closing() ? Status::Unavailable("the node is stopping")
                                  : shared_.base->Join(std::exchange(*parts, {}));
 }

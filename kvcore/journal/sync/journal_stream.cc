@@ -59,7 +59,9 @@ struct JournalStream::Link {
   Frontier fitting;  // records that make room for themselves, so that their chunks may follow later
 
   Result<pb::FetchReply> Unpack(Result<pb::FetchReply> reply) {
-    KVFS_RETURN_IF_ERROR(reply.ok() ? history.Unpack(&*reply) : reply.status());
+    if (reply.ok()) {
+      KVFS_RETURN_IF_ERROR(history.Unpack(&*reply));
+    }
     return reply;
   }
 

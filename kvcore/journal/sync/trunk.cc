@@ -163,8 +163,11 @@ Task<Result<std::unique_ptr<Trunk::Session>>> Trunk::Session::Open(Trunk* trunk,
   options.is_beside_journal = true;
   options.coordinator.attempt_micros = kAwaitPrimaryMicros;
   const replication::ClusterSettings settings(shared.journal->store());
-  KVFS_CO_ASSIGN_OR_RETURN(options.info_item,
-                           shared.mode() == Mode::kLocal ? settings.Get() : settings.GetCopy());
+  if (shared.mode() == Mode::kLocal) {
+    KVFS_CO_ASSIGN_OR_RETURN(options.info_item, settings.Get());
+  } else {
+    KVFS_CO_ASSIGN_OR_RETURN(options.info_item, settings.GetCopy());
+  }
   KVFS_CO_ASSIGN_OR_RETURN(session->client_, co_await client::ClusterClient::Open(
                                                  options, std::move(cluster_id), parts));
   co_return std::move(session);

@@ -119,17 +119,23 @@ class LocalTreeCopy {
     if (S_ISLNK(record.mode()) && file.inline_bytes.empty()) {
       return false;
     }
-    KVFS_ASSIGN_OR_RETURN(
-        const fs::NodeReply made,
-        BlockingWait(S_ISLNK(record.mode())
-                         ? to_->MakeSymlink(parent, name, file.inline_bytes, owner_)
-                         : to_->MakeNode(parent, name, record.mode(), record.rdev(), owner_)));
+    fs::NodeReply made;
+    if (S_ISLNK(record.mode())) {
+      KVFS_ASSIGN_OR_RETURN(
+          made, BlockingWait(to_->MakeSymlink(parent, name, file.inline_bytes, owner_)));
+    } else {
+      KVFS_ASSIGN_OR_RETURN(
+          made, BlockingWait(to_->MakeNode(parent, name, record.mode(), record.rdev(), owner_)));
+    }
     bool is_whole = true;
     if (S_ISREG(record.mode())) {
       KVFS_ASSIGN_OR_RETURN(is_whole, CopyContent(file, made.attr.ino));
     }
-    KVFS_RETURN_IF_ERROR(is_whole ? CopyAttributes(file, made.attr.ino)
-                                  : BlockingWait(to_->Unlink(parent, name)));
+    if (is_whole) {
+      KVFS_RETURN_IF_ERROR(CopyAttributes(file, made.attr.ino));
+    } else {
+      KVFS_RETURN_IF_ERROR(BlockingWait(to_->Unlink(parent, name)));
+    }
     if (is_whole && record.nlink() > 1) {
       linked_[file.ref.ino] = made.attr.ino;
     } else {
