@@ -436,6 +436,7 @@ Task<Status> Replicator::EnableCluster() {
       refusal = answer.status();
     }
   }
+  // Only the first local-first mount needs the consent of all nodes.
   if (!refusal.ok() && !is_enabled_elsewhere) {
     co_return refusal;
   }

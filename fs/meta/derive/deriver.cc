@@ -1,6 +1,7 @@
 #include "fs/meta/derive/deriver.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "fs/meta/derive/cycles.h"
 #include "fs/meta/derive/file_chunks.h"
@@ -102,6 +103,8 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
 
 void Deriver::Refresh(Node* node) { changed_[node->facts.ref.ino] = node; }
 
+// A WAL or journal is named after its database (rule 9), so its claim changes with that one's
+// facts.
 void Deriver::NoteCompanions(Node* file) {
   for (const InodeRef ref : CompanionsOf(file->facts)) {
     changed_[ref.ino] = workspace_->Get(ref);
@@ -212,6 +215,7 @@ void Deriver::PlaceDirectories() {
   starts.merge(workspace_->Undone());
   std::map<Ino, uint32_t> choices =
       BreakCycles(starts, [this](Ino ino) -> const auto& { return ViewOf(Directory(ino)).places; });
+  // A directory that gave way takes its first place again once its cycle is gone.
   for (const Ino ino : starts) {
     choices.try_emplace(ino, 0);
   }
@@ -243,7 +247,9 @@ void Deriver::Reclaim(Node* node) {
     context.set_project(view.quota.has_value() ? ino : 0);
     Regroup(node, ino, context);
   } else if (node->facts.is_directory()) {
+    // A removed directory shows while it has an entry, which would otherwise have no path (rule 5).
     if (view.is_alive || !workspace_->ClaimedSlots(ino, 1).empty()) {
+      assert(!view.places.empty() && "every directory has lost+found as its last place");
       const pb::Claim& claim =
           view.places[std::min<size_t>(node->state.choice(), view.places.size() - 1)];
       wanted[SeatId(claim)] = &claim;
@@ -284,6 +290,7 @@ void Deriver::Enter(Node* node, const Bytes& id, const pb::Claim& claim) {
   claimant->set_link(claim.link());
   claimant->set_seat(id);
   Reopen(claim);
+  // The entry brings its directory back, if that is not shown.
   if (Directory(parent)->seats.empty() && Directory(parent)->state.group() == 0) {
     changed_[parent] = Directory(parent);
   }
@@ -298,6 +305,7 @@ void Deriver::Withdraw(Node* node, const Bytes& id, const pb::Claim& claim) {
   };
   claimants.erase(std::remove_if(claimants.begin(), claimants.end(), is_own), claimants.end());
   Reopen(claim);
+  // A removed directory goes with its last entry.
   if (parent != kRootIno && !ViewOf(Directory(parent)).is_alive) {
     changed_[parent] = Directory(parent);
   }
@@ -317,12 +325,14 @@ void Deriver::Decide(SlotName name) {
   const pb::InodeState& listing = Directory(directory)->state;
   std::vector<Rival> rivals;
   std::vector<std::pair<Node*, pb::Seat*>> seats;
+  // A union shows one set of names, so the claims in all its members compete.
   for (const Ino member : listing.members()) {
     for (const auto& claimant : workspace_->GetSlot(member, slot)->claimants()) {
       Node* const node = workspace_->Get({.ino = claimant.ino(), .home = claimant.home()});
       workspace_->LoadLink(node, claimant.link());
       const auto seat = node->seats.find(claimant.seat());
       const InodeView& view = ViewOf(node);
+      // Both rows come from the disk, so a mismatch is an error and no assertion.
       if (seat == node->seats.end() || !HasSubject(view, seat->second.claim().ino())) {
         workspace_->Fail(Status::Corruption("directory " + std::to_string(member) +
                                             " lists a claim that its inode lacks"));
@@ -335,6 +345,7 @@ void Deriver::Decide(SlotName name) {
   }
   const Verdict verdict =
       Contest({directory, slot, listing.project(), listing.is_in_trash()}, rivals);
+  assert(verdict.outcomes.size() == seats.size() && "each rival has an outcome");
   Items& items = slot_items_[name] = {};
   RenderSlot(name_key_, rivals, verdict, &items);
   for (size_t i = 0; i < seats.size(); ++i) {
@@ -440,8 +451,8 @@ bool Deriver::Resume() {
 Items Deriver::RenderNode(Node* node) {
   Items items;
   if (!node->facts.is_directory()) {
-    if (std::min(node->state.names(), node->names_before) <=
-        2) {  // the form of its links may change
+    // The form of its links may change.
+    if (std::min(node->state.names(), node->names_before) <= 2) {
       workspace_->LoadAllLinks(node);
     }
     std::vector<const pb::Seat*> seats;

@@ -114,6 +114,7 @@ class Translator {
     };
     for (const EntryWrite& write : commit_.entries) {
       const std::optional<Bytes>& item = workspace_->ItemBefore(ItemOf(write.directory, write.ck));
+      // An entry that is written as it was is no rename.
       if (write.entry.has_value() && item == EncodeDentry(*write.entry)) {
         continue;
       }
@@ -298,6 +299,7 @@ class Translator {
       RemoveLinks(file);  // the hidden ones
     } else if (operation->is_by_program() && after->nlink() > 0 &&
                operation->leaving.size() <= operation->arriving.size()) {
+      // The mark keeps the change from being lost to a concurrent deletion (rule 2).
       WriteMark(file, *after, operation->is_for_group);
     }
   }
@@ -314,6 +316,8 @@ class Translator {
     *content.mutable_record() = ContentPart(record);
     content.set_value(std::move(bytes));
     const InodeView& view = ViewOf(file);
+    // It replaces the shown content and those that were absorbed, which would otherwise appear. The
+    // copies stay, because the commit does not name them (rule 7).
     std::vector<VersionStamp> replaced = view.absorbed;
     if (view.self.has_value() && view.self->stamp != VersionStamp()) {
       replaced.push_back(view.self->stamp);
@@ -441,6 +445,7 @@ class Translator {
       *value.mutable_stamp() = claim.value();
       file->seats_before.erase(seat->first);  // a new value of this record may get the same id
       draft_->Remove(file, std::move(value));
+      // A rename stays in the link's register, so that concurrent renames are siblings.
       for (Edge& moved : operation->arriving) {
         if (moved.place.link_id() == edge.place.link_id() &&
             !std::exchange(moved.is_paired, true)) {

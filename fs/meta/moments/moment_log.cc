@@ -127,9 +127,22 @@ Status MomentLog::ReadSettingLocked(bool is_switch, bool is_own) {
 
 // ---- Changes ----
 
+// Whether the present state gets a moment before the change (doc/design/history.md).
 bool MomentLog::IsDue(int64_t at, bool merges, const BatchSaver& saver) const {
-  return merges || at - state_.present().since() >= kRestMicros ||
-         at - moments_.rbegin()->first >= kBusyMicros || saver.ReplacesRestedValue();
+  // This machine's side of a conflict must stay available as a whole.
+  if (merges) {
+    return true;
+  }
+  // A state that has rested is probably a finished save.
+  if (at - state_.present().since() >= kRestMicros) {
+    return true;
+  }
+  // A tree that never rests needs moments too.
+  if (at - moments_.rbegin()->first >= kBusyMicros) {
+    return true;
+  }
+  // Otherwise a log that is written without a pause would hide all other saves.
+  return saver.ReplacesRestedValue();
 }
 
 pb::Moment& MomentLog::Take(int64_t at) {
@@ -159,6 +172,8 @@ pb::Moment& MomentLog::Take(int64_t at) {
 Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& options,
                           const replication::TreeChange& change, Applied* applied) {
   const int64_t now = clock_.Now();
+  // A change counts from when it was made, but no earlier than the states before it, so that the
+  // moments stay in order.
   const int64_t at = std::max({now - change.age_micros, state_.present().since(),
                                moments_.empty() ? 0 : moments_.rbegin()->second.until()});
   const int64_t wall_at = clock_.Wall() - (now - at);
@@ -214,6 +229,8 @@ Status MomentLog::NoteOtherItems(Writes* writes, const replication::TreeChange& 
          item.has_value() ? item->siblings : std::vector<client::Sibling>()) {
       if (pb::MomentPath path; is_purge && path.ParseFromString(one.value)) {
         path.set_until_tag(moments_.rbegin()->first);
+        // Another machine's purge waits for one period, so that a stolen machine cannot erase what
+        // it has deleted.
         path.set_held_until(change.is_foreign ? clock_.Now() + keep_micros_ : 0);
         purges.push_back(replication::WriteOf(RowKey(NumberKey(Table::kPurge, one.dot.epoch),
                                                      static_cast<int64_t>(one.dot.counter) + 1),

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 
 #include "kvcore/model/pk_items.h"
 
@@ -56,9 +57,12 @@ bool Sweep::IsNeeded(const Subject& subject, const std::vector<Row>& rows, size_
       row.tag < plan_.first_content) {
     return false;
   }
+  // A moment reads the first row from its tag on, so this row serves those after the previous one.
   if (IsSeen(after, row.tag)) {
     return true;
   }
+  // The last version of a name or file outlasts its moment. Otherwise a file that was made and
+  // deleted between two moments would be gone.
   if (subject.is_entry()) {
     return IsSeen(0, row.tag) && IsLastOfName(rows, index);
   }
@@ -106,6 +110,7 @@ Status Sweep::SweepSubject(ByteView key, const std::vector<Row>& rows, Writes* w
   const Subject subject = ParseSubject(key);
   const auto erase = [&](const Row& row) {
     writes->push_back(replication::WriteOf(RowKey(Bytes(key), row.tag), std::nullopt));
+    // Other rows may hold the same chunk, so MomentLog::Release() decides whether it goes.
     if (subject.is_chunk() && row.saved.has_value()) {
       writes->push_back(replication::WriteOf(ChunkKey(Table::kRelease, ChunkOfKey(key)), Bytes()));
     }
@@ -137,6 +142,7 @@ Status Sweep::SweepSubject(ByteView key, const std::vector<Row>& rows, Writes* w
 }
 
 Result<bool> Sweep::Step() {
+  assert(pass_ < kSweepPasses.size() && "no step follows the last");
   const Bytes table = PrefixOf(kSweepPasses[pass_]);
   const Bytes end = keys::PrefixEnd(table);
   Writes writes;

@@ -60,6 +60,8 @@ std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
              : std::nullopt;
 }
 
+// A report counts only when this node has all that the member had then. Until then, a change that
+// is concurrent with the reported records may still arrive.
 void Settlement::TryAccept(env::NodeId node, Member* member) {
   if (!member->awaited.has_value() ||
       !CoversAll(shared_.progress->Own(Stage::kDurable), member->awaited->held)) {
@@ -104,6 +106,7 @@ Counts Settlement::Update() {
     return {};
   }
   adopted_ = Ahead(adopted_, floor);
+  // What another member has settled needs no reports of the rest, but this node must have it.
   JoinInto(&settled, Meet(adopted_, members_[shared_.self()].acknowledged));
   return settled.ToCounts();
 }

@@ -37,6 +37,7 @@ Task<void> Throttle::Admit() {
   if (WrittenWeight() < allowed_) {
     co_return;
   }
+  // Without a majority nothing is merged, so waiting would only stall work offline.
   const std::function<bool()> may_go_on = [this] {
     return HasRoom() || !shared_.progress->MajorityReceives();
   };
