@@ -89,7 +89,10 @@ struct ClusterClientOptions {
   env::JobBoard* jobs = nullptr;  // may be null
 };
 
-class ClusterClient final : public Client {
+class ClusterClient final : public Client,
+                            public ChangeFeed,
+                            public ChunkReplicas,
+                            public RemoteHints {
  public:
   struct Parts {
     const replication::Placement* placement = nullptr;
@@ -148,7 +151,9 @@ class ClusterClient final : public Client {
   HybridTime Now() override;
   void SetChangeListener(ChangeListener listener) override;
   void KeepWatching(Bytes pk) override { watcher_.Used(pk); }
-  LocalReplica* local_replica() override { return nullptr; }
+  Capabilities capabilities() override {
+    return {.change_feed = this, .chunk_replicas = this, .remote_hints = this};
+  }
 
   // Returns the key's decided state, after completing the committed multi-key commits in it.
   Task<Result<replication::PkState>> StateOf(Bytes pk);

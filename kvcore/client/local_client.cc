@@ -56,13 +56,6 @@ Task<Result<std::vector<std::optional<Item>>>> LocalClient::GetRecent(std::vecto
   return GetMany(std::move(keys));
 }
 
-Task<Result<ChunkCopies>> LocalClient::GetChunkCopies(ChunkId /*id*/) { co_return ChunkCopies(); }
-
-// References change in one batch with their transaction, so none is ever left over.
-Task<Result<ReferencePage>> LocalClient::ListReferences(ReferenceCursor /*cursor*/) {
-  co_return ReferencePage();
-}
-
 Task<bool> LocalClient::IsInReach(Bytes /*pk*/) { co_return true; }
 
 Task<Result<bool>> LocalClient::IsWhole(Bytes /*pk*/) { co_return true; }

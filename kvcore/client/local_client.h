@@ -19,7 +19,7 @@ namespace kvfs::client {
 // root's number, 1, is never given out.
 inline constexpr int kInodeCounterBits = 32;
 
-class LocalClient final : public Client {
+class LocalClient final : public Client, public LocalDisk {
  public:
   struct Parts {
     replication::LocalStore* store = nullptr;
@@ -53,20 +53,14 @@ class LocalClient final : public Client {
   Task<Result<ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
     return Scan(std::move(pk), std::move(begin), std::move(end), limit);
   }
-  std::optional<Item> Peek(const ItemKey& /*key*/) override { return std::nullopt; }
-  Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override;
-  Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) override;
   Task<bool> IsInReach(Bytes pk) override;
-  void WarmUp(Bytes /*pk*/) override {}
   Task<Result<bool>> IsWhole(Bytes pk) override;
   uint32_t ReplicasOf(ByteView /*pk*/) const override { return 1; }
-  void SetChangeListener(ChangeListener /*listener*/) override {}
-  void KeepWatching(Bytes /*pk*/) override {}
   bool has_tree_history() const override { return parts_.primary->history() != nullptr; }
   Task<Result<Bytes>> AskHistory(uint64_t /*node*/, Bytes request) override {
     return parts_.primary->history()->Serve(std::move(request), /*joined_wall_micros=*/0);
   }
-  LocalReplica* local_replica() override { return nullptr; }
+  Capabilities capabilities() override { return {.local_disk = this}; }
 
  private:
   const StoreInfo info_;

@@ -21,7 +21,9 @@ struct LocalFirstOptions {
   Trunk::Session::Options cluster;
 };
 
-class LocalFirstClient final : public client::ForwardingClient {
+class LocalFirstClient final : public client::ForwardingClient,
+                               public client::ChangeFeed,
+                               public client::LocalDisk {
  public:
   // Enables the journal if need be, and waits until the store is converted. Fails like
   // Replicator::EnableCluster(), or with the error of the conversion.
@@ -53,7 +55,6 @@ class LocalFirstClient final : public client::ForwardingClient {
   Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override;
   Task<Result<client::ChunkInfo>> GetChunkInfo(client::ChunkId id) override;
   Task<bool> IsInReach(Bytes pk) override;
-  void WarmUp(Bytes /*pk*/) override {}
   Task<Status> Sync() override;
   Task<Result<uint64_t>> AllocateInode() override;
   Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override;
@@ -62,9 +63,14 @@ class LocalFirstClient final : public client::ForwardingClient {
   Task<Result<client::SpaceInfo>> Space() override;
   Task<void> Reclaim(uint64_t bytes) override { return shared_.journal->store()->Reclaim(bytes); }
   void SetChangeListener(client::ChangeListener listener) override;
-  void KeepWatching(Bytes /*pk*/) override {}  // the tree reports every change
   Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) override;
-  client::LocalReplica* local_replica() override { return &replica_; }
+  // It needs no hints: reads are local, and the tree reports every change.
+  client::Capabilities capabilities() override {
+    return {.change_feed = this,
+            .chunk_replicas = base()->capabilities().chunk_replicas,
+            .local_disk = this,
+            .local_replica = &replica_};
+  }
 
   // ---- For TreeServer; these use only this node's tree ----
   bool has_tree() const { return shared_.mode() == Mode::kLocal; }

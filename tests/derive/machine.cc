@@ -58,13 +58,18 @@ class Machine::CountingRules final : public FilesystemRules {
 };
 
 // Takes only the clock and inode numbers from the store below.
-class Machine::Client final : public client::ForwardingClient {
+class Machine::Client final : public client::ForwardingClient, public client::ChangeFeed {
  public:
   Client(client::Client* base, Machine* machine) : ForwardingClient(base), machine_(machine) {}
 
   bool derives_tree() const override { return true; }
   client::HybridTime Now() override {
     return machine_->latest_ = std::max(base()->Now(), machine_->latest_ + 1);
+  }
+  client::Capabilities capabilities() override {
+    client::Capabilities offered = ForwardingClient::capabilities();
+    offered.change_feed = this;
+    return offered;
   }
   void SetChangeListener(client::ChangeListener listener) override {
     machine_->listener_ = std::move(listener);

@@ -174,8 +174,9 @@ Task<Status> Edits::CheckReferences(Mount* mount) {
   const Status swept = co_await Sweep(client, mount->env);
   KVFS_CO_RETURN_IF_ERROR(swept);
   std::map<std::pair<client::ChunkId, client::ChunkRef>, bool> is_stamped;
+  client::ChunkReplicas* const replicas = client->capabilities().chunk_replicas;
   for (auto next = std::make_optional<client::ReferenceCursor>(); next.has_value();) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto page, co_await client->ListReferences(*next));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto page, co_await replicas->ListReferences(*next));
     for (const client::ListedReference& listed : page.references) {
       is_stamped[{listed.id, listed.ref}] = listed.is_stamped;
     }

@@ -13,7 +13,9 @@
 
 namespace kvfs::testing {
 
-class TellingClient final : public client::ForwardingClient {
+class TellingClient final : public client::ForwardingClient,
+                            public client::ChangeFeed,
+                            public client::ChunkReplicas {
  public:
   // `all` outlives it.
   TellingClient(client::Client* base, env::Env env, std::set<TellingClient*>* all)
@@ -114,17 +116,23 @@ class TellingClient final : public client::ForwardingClient {
     }
     co_return co_await base()->DueWork(now_millis, limit);
   }
-  Task<Result<client::ChunkCopies>> GetChunkCopies(client::ChunkId id) override {
-    if (cut_off_) {
-      co_return Away();
-    }
-    co_return co_await base()->GetChunkCopies(id);
+  client::Capabilities capabilities() override {
+    client::Capabilities offered = ForwardingClient::capabilities();
+    offered.change_feed = this;
+    offered.chunk_replicas = this;
+    return offered;
   }
-  Task<Result<client::ReferencePage>> ListReferences(client::ReferenceCursor cursor) override {
+  Task<Result<client::ChunkCopies>> GetChunkCopies(client::ChunkId /*id*/) override {
     if (cut_off_) {
       co_return Away();
     }
-    co_return co_await base()->ListReferences(std::move(cursor));
+    co_return client::ChunkCopies();  // the store in memory has no replicas
+  }
+  Task<Result<client::ReferencePage>> ListReferences(client::ReferenceCursor) override {
+    if (cut_off_) {
+      co_return Away();
+    }
+    co_return client::ReferencePage();
   }
   Task<bool> IsInReach(Bytes pk) override {
     if (cut_off_) {

@@ -43,7 +43,9 @@ Task<void> DirectoryNumbers::ChooseNext() {
   }
   const auto ino = co_await TakeAny();
   if (ino.ok()) {  // otherwise the next mkdir allocates one, and reports the error
-    client_->WarmUp(keys::DirectoryPk(*ino));
+    if (client::RemoteHints* const hints = client_->capabilities().remote_hints) {
+      hints->WarmUp(keys::DirectoryPk(*ino));
+    }
     next_ = *ino;
   }
 }

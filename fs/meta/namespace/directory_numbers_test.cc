@@ -12,7 +12,7 @@ namespace kvfs::fs {
 namespace {
 
 // Allocates the numbers from 10 up to `end`, and answers every call at once.
-class NumberingClient final : public client::ForwardingClient {
+class NumberingClient final : public client::ForwardingClient, public client::RemoteHints {
  public:
   NumberingClient() : ForwardingClient(nullptr) {}
 
@@ -23,6 +23,9 @@ class NumberingClient final : public client::ForwardingClient {
     co_return next++;
   }
   Task<bool> IsInReach(Bytes pk) override { co_return !unreachable.contains(pk); }
+  client::Capabilities capabilities() override { return {.remote_hints = this}; }
+  std::optional<client::Item> Peek(const client::ItemKey& /*key*/) override { return std::nullopt; }
+  void KeepWatching(Bytes /*pk*/) override {}
   void WarmUp(Bytes pk) override { warmed.push_back(std::move(pk)); }
 
   Ino next = 10;

@@ -185,8 +185,9 @@ class ContentCheck {
   Task<void> ListReferences() {
     references_.reset();
     std::vector<uint64_t> found;
-    for (std::optional<client::ReferenceCursor> next{std::in_place}; next;) {
-      auto page = co_await client_->ListReferences(*next);
+    client::ChunkReplicas* const replicas = client_->capabilities().chunk_replicas;
+    for (std::optional<client::ReferenceCursor> next{std::in_place}; replicas != nullptr && next;) {
+      auto page = co_await replicas->ListReferences(*next);
       if (!page.ok()) {
         co_return;
       }

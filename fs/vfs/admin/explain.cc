@@ -80,9 +80,11 @@ Task<Errno> ExplainChunks(client::Client* client, const Geometry* geometry, cons
         chunk.position = next.position;
         chunk.id = next.id;
         chunk.info = info;
-        auto copies = co_await client->GetChunkCopies(next.id);
-        if (copies.ok()) {
-          out->chunks.back().copies = std::move(*copies);
+        if (client::ChunkReplicas* const replicas = client->capabilities().chunk_replicas) {
+          auto copies = co_await replicas->GetChunkCopies(next.id);
+          if (copies.ok()) {
+            out->chunks.back().copies = std::move(*copies);
+          }
         }
       }
     }

@@ -83,13 +83,13 @@ Task<Result<Ino>> DirectoryMoves::StoredAt(EntryName entry) {
 
 Task<void> DirectoryMoves::CheckSubdirectories(Ino parent) {
   const KernelNames& names = parts_.kernel->names();
-  const bool is_local_first = parts_.client->local_replica() != nullptr;
+  const bool keeps_all_names = parts_.policy.kernel_keeps_until_told;
   const std::map<Bytes, Ino> cached =
-      is_local_first ? names.NamesIn(parent) : names.SubdirectoriesOf(parent);
+      keeps_all_names ? names.NamesIn(parent) : names.SubdirectoriesOf(parent);
   for (auto next = cached.begin(); next != cached.end() && parts_.kernel->is_attached(); ++next) {
     const EntryName entry{parent, next->first};
     const Result<Ino> stored = co_await StoredAt(entry);
-    if (!stored.ok() && !is_local_first) {
+    if (!stored.ok() && !keeps_all_names) {
       co_return;  // everything counts as changed when the nodes answer again
     }
     if (!stored.ok() || *stored != next->second) {

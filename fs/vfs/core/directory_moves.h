@@ -10,6 +10,7 @@
 #include <set>
 #include <vector>
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/core/kernel_view.h"
 
@@ -25,6 +26,7 @@ class DirectoryMoves {
     env::Scheduler* scheduler = nullptr;
     env::TaskSet* tasks = nullptr;
     std::function<void(const std::string&)> warn;  // may be empty
+    MountPolicy policy{};
   };
   explicit DirectoryMoves(Parts parts) : parts_(std::move(parts)) {}
 

@@ -47,6 +47,7 @@ std::unique_ptr<Vfs> Vfs::Create(const VfsOptions& options, client::Client* clie
 VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env)
     : options_(options),
       policy_(PolicyOf(options.is_shared, client)),
+      store_(client->capabilities()),
       room_making_(client, /*has_local_store=*/!policy_.uses_remote_store),
       gate_(&room_making_, env.scheduler),
       client_(&gate_),
@@ -68,11 +69,10 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
                     RewindClient(), env, &open_set_),
       conflicts_(&announcing_, env, files_->contents()),
       conflict_jobs_(&majority_, env, files_->contents()),
-      conflict_watch_(client->local_replica() != nullptr ? client_ : &majority_,
-                      options.report_conflict),
+      conflict_watch_(policy_.commits_to_journal ? client_ : &majority_, options.report_conflict),
       trash_(options.trash_micros, policy_, client_, env, &namespace_, files_->contents(),
              [this](Ino directory, const Bytes& name) { kernel_.ForgetNameSoon(directory, name); }),
-      atimes_(options.keeps_atime && client->local_replica() == nullptr, env.clock, client),
+      atimes_(options.keeps_atime && policy_.stores_access_times, env.clock, client),
       locks_(policy_.has_other_writers && options.shares_locks
                  ? std::make_unique<LockManager>(LockOptionsOf(options), client, env)
                  : nullptr),
@@ -89,7 +89,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
     files_->SetWriteFence(&fence_);
     locks_->SetLossListener([this](Ino ino) { fence_.Fence(ino); });
   }
-  if (client->local_replica() != nullptr) {
+  if (store_.local_replica != nullptr) {
     on_demand_ = std::make_unique<OnDemand>(
         OnDemand::Parts{.client = client,
                         .env = env,
@@ -146,7 +146,8 @@ UnitKeeper::Parts VfsImpl::UnitParts() {
           .machine = options_.files.machine.substr(0, kMaxWriterBytes),
           .is_open = [this](Ino ino) { return open_set_.IsOpen(ino); },
           .cached_at = [this](const EntryName& entry) { return kernel_.names().InodeAt(entry); },
-          .catch_up = [this](InodeRef ref) { return CatchUpWithLocks(ref); }};
+          .catch_up = [this](InodeRef ref) { return CatchUpWithLocks(ref); },
+          .policy = policy_};
 }
 
 Task<Errno> VfsImpl::Start(Credentials owner) {
@@ -166,8 +167,10 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     KVFS_CO_RETURN_IF_ERROR(ToErrno(started));
   }
   if (policy_.has_other_writers) {
-    client_->SetChangeListener(
-        [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
+    if (store_.change_feed != nullptr) {
+      store_.change_feed->SetChangeListener(
+          [this](const std::vector<client::Change>& changes) { OnChanges(changes); });
+    }
     if (locks_ != nullptr) {
       lock_renewer_.Start();
     }
@@ -180,7 +183,7 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     background_.Post(env::Priority::kForeground, [this] { return TakeNumbers(); });
   }
   worker_.Start();
-  if (client::LocalReplica* const replica = client_->local_replica()) {
+  if (client::LocalReplica* const replica = store_.local_replica) {
     client::LocalReplica::BaseFinder finder =
         std::bind_front(&FileManager::FindBases, files_.get());
     co_await replica->SetBaseFinder(std::move(finder));
@@ -191,10 +194,10 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
 Task<void> VfsImpl::TakeNumbers() { (void)(co_await namespace_.AllocateInode()).ok(); }
 
 Task<Errno> VfsImpl::Stop() {
-  if (policy_.has_other_writers) {
-    client_->SetChangeListener({});
+  if (policy_.has_other_writers && store_.change_feed != nullptr) {
+    store_.change_feed->SetChangeListener({});
   }
-  if (client::LocalReplica* const replica = client_->local_replica()) {
+  if (client::LocalReplica* const replica = store_.local_replica) {
     client::LocalReplica::BaseFinder none;
     co_await replica->SetBaseFinder(std::move(none));
     co_await on_demand_->Stop();
@@ -308,8 +311,10 @@ Task<env::PassResult> VfsImpl::RunWork() {
   if (policy_.has_other_writers && !env::IsIdle(options_.jobs)) {
     co_await conflict_watch_.Poll();
     // The kernel has pages of what is open, and reads them without asking.
-    for (const InodeRef& ref : files_->Remembered()) {
-      client_->KeepWatching(keys::DirectoryPk(ref.home));
+    if (store_.remote_hints != nullptr) {
+      for (const InodeRef& ref : files_->Remembered()) {
+        store_.remote_hints->KeepWatching(keys::DirectoryPk(ref.home));
+      }
     }
   }
   co_return env::PassEnd::kUnreported;  // each part has a line of its own on the board
@@ -321,7 +326,7 @@ int64_t VfsImpl::TimeUntilWork(int64_t began_millis) {
   const Result<int64_t> next = client_->NextWorkDue(began_millis);
   const Result<int64_t> first = client_->NextWorkDue(0);
   // A job that waits for an absent machine is not retried: the machine's return is an event.
-  const client::LocalReplica* const replica = client_->local_replica();
+  const client::LocalReplica* const replica = store_.local_replica;
   const bool is_anyone_absent = replica != nullptr && replica->isolation() != 0;
   if (!next.ok() || !first.ok() || (*first <= began_millis && !is_anyone_absent) ||
       (replica != nullptr && replica->is_any_disk_full())) {
@@ -428,7 +433,7 @@ FsResult<NodeReply> VfsImpl::TellMade(const EntryName& entry, const NodeInfo& no
 }
 
 void VfsImpl::OverlayBuffered(Attr* attr, ReadMark mark, bool for_kernel) {
-  if (policy_.has_other_writers && strong_.Note(*attr) && client_->local_replica() != nullptr &&
+  if (policy_.has_other_writers && strong_.Note(*attr) && policy_.kernel_keeps_until_told &&
       !kernel_.names().NamesIn(attr->ino).empty()) {
     moves_.ExpireEntriesSoon(attr->ino);  // they were given for a day, before it became strong
   }

@@ -57,7 +57,7 @@ Task<Errno> VfsImpl::ReadDirectory(Ino ino, uint64_t, uint64_t cookie, bool with
   // Also after a failure: the entries that came before it are delivered.
   const std::shared_ptr<void> noting(nullptr, [&](void* /*none*/) {
     late_replies_.NoteReply(ref->ino, first_mark.changes);
-    if (client_->local_replica() != nullptr && !(ReportsAllChanges() && MayKeepNames(ino))) {
+    if (policy_.kernel_keeps_until_told && !(ReportsAllChanges() && MayKeepNames(ino))) {
       late_replies_.Repeat(ino);  // a listing has no time-out
     }
   });

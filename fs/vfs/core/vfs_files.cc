@@ -304,7 +304,7 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
     end = co_await files_->Write(file->ref, offset, std::move(data), append, source);
   }
   --file->writes;
-  if (end.ok() && file->is_wal && client_->local_replica() != nullptr) {
+  if (end.ok() && file->is_wal && policy_.guards_file_groups) {
     const Errno flushed = co_await FlushTransaction(file->ref, handle, *end);
     end = flushed.ok() ? end : flushed;
   }

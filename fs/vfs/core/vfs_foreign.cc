@@ -23,7 +23,7 @@ FileEvents::Parts VfsImpl::EventParts() {
 }
 
 LateReplies::Parts VfsImpl::LateReplyParts() {
-  return {.is_on = client_->local_replica() != nullptr,
+  return {.is_on = policy_.kernel_keeps_until_told,
           .clock = env_.clock,
           .tasks = &background_,
           .forget_inode = [this](Ino ino) { invalidator_.InvalidateInode(ino); },
@@ -53,7 +53,7 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
     options_.on_changes(meaning);
   }
   for (const Ino directory : meaning.heirs | std::views::keys) {
-    if (client_->local_replica() != nullptr && inodes_.Find(directory)) {
+    if (policy_.kernel_keeps_until_told && inodes_.Find(directory)) {
       kernel_.ForgetListingSoon(directory);
       moves_.ExpireEntriesSoon(directory);
     }
@@ -62,7 +62,7 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
       std::ranges::count(changes, units::FormerPk(), &client::Change::pk) > 0) {
     worker_.RunNow();
   }
-  if (client_->local_replica() != nullptr) {
+  if (policy_.guards_file_groups) {
     const bool has_removed_groups = groups_.Note(changes);
     const bool has_git_work = objects_.Note(changes);
     if (pushes_.Note(changes) || has_removed_groups || has_git_work) {

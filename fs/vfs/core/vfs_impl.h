@@ -65,7 +65,7 @@ class VfsImpl final : public Vfs {
   }
   Ino HeirOf(Ino directory) const override { return inodes_.HeirOf({directory, directory}).ino; }
   bool ReportsAllChanges() const override {
-    const client::LocalReplica* const replica = client_->local_replica();
+    const client::LocalReplica* const replica = store_.local_replica;
     return replica != nullptr ? replica->has_tree() : !policy_.has_other_writers;
   }
   Task<FsResult<Attr>> GetAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/true); }
@@ -247,6 +247,7 @@ class VfsImpl final : public Vfs {
 
   const VfsOptions options_;
   const MountPolicy policy_;
+  const client::Capabilities store_;
   history::RoomMakingClient room_making_;
   GatedClient gate_;
   client::Client* const client_;  // the gate
@@ -277,7 +278,8 @@ class VfsImpl final : public Vfs {
                                   options_.locks.warn}};
   history::ObjectKeeper objects_{{client_, &git_files_, &history_, &recorder_}};
   UnitKeeper units_{UnitParts()};
-  PushKeeper pushes_{{RewindClient(), env_.scheduler, &rewind_names_, files_.get(), &git_files_}};
+  PushKeeper pushes_{
+      {RewindClient(), env_.scheduler, &rewind_names_, files_.get(), &git_files_, policy_}};
   std::unique_ptr<OnDemand> on_demand_;
   HandleTable handles_;
   ClosingDrafts closing_{env_};
@@ -295,14 +297,14 @@ class VfsImpl final : public Vfs {
       {client_, files_.get(), &inodes_, env_.scheduler, env_.clock, &background_, policy_}};
   LateReplies late_replies_{LateReplyParts()};
   DirectoryMoves moves_{{client_, &namespace_, &inodes_, &kernel_, env_.scheduler, &background_,
-                         options_.locks.warn}};
+                         options_.locks.warn, policy_}};
   SuperJournals super_journals_{&options_, client_, &namespace_, files_.get()};
   OpenChecks open_checks_{{client_, &namespace_, &conflicts_, files_.get(), &open_set_, &git_,
                            &super_journals_, &kernel_, env_.clock, policy_,
                            options_.open_freshness}};
   DatabaseAccess databases_{{locks_.get(), &fence_, files_.get(), &handles_, &inodes_, &open_set_,
                              &kernel_, options_.locks.warn}};
-  Invalidator invalidator_{{client_->local_replica() != nullptr, &kernel_, &late_replies_, &moves_,
+  Invalidator invalidator_{{policy_.kernel_keeps_until_told, &kernel_, &late_replies_, &moves_,
                             &inodes_, files_.get(), &git_}};
   env::TaskSet background_;
   FileEvents events_{EventParts()};

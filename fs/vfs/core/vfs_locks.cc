@@ -64,7 +64,7 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     if (outcome.ok()) {
       outcome = co_await kernel_.Revalidate(file->ref);
     }
-    if (outcome.ok() && client_->local_replica() != nullptr) {
+    if (outcome.ok() && policy_.kernel_keeps_until_told) {
       co_await kernel_.AwaitNames();  // the last holder may have left a journal
     }
   }

@@ -35,7 +35,7 @@ Task<FsResult<NodeReply>> VfsImpl::Lookup(Ino parent, Bytes name, PathAttempt at
     co_await moves_.NoteLookup(entry, node.ok() ? node->ref.ino : 0);
   }
   if (!node.ok()) {
-    if (node.error() == Errno(ENOENT) && client_->local_replica() != nullptr) {
+    if (node.error() == Errno(ENOENT) && policy_.kernel_keeps_until_told) {
       kernel_.NoteAbsent(entry);
       late_replies_.NoteReply(entry, mark.changes);
     }
@@ -139,7 +139,7 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
     kernel_.names().Remove({dir->ino, std::move(name)});
     co_return 0;
   }
-  if (client::LocalReplica* const replica = client_->local_replica();
+  if (client::LocalReplica* const replica = store_.local_replica;
       replica != nullptr && replica->is_any_disk_full()) {
     const auto file = co_await namespace_.Lookup(*dir, name);
     if (file.ok()) {
@@ -258,7 +258,7 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
 // A program may rename its new version into place before it closes it. A crash must then leave one
 // of the two versions, and not an empty file.
 Task<Errno> VfsImpl::PublishNamed(InodeRef dir, Bytes name) {
-  const bool is_draft = client_->local_replica() != nullptr &&
+  const bool is_draft = policy_.announces_writers &&
                         files_->IsDraft(kernel_.names().InodeAt({dir.ino, name}));
   if (!is_draft && !files_->HasDirtyBytes()) {
     co_return Errno();
@@ -297,7 +297,7 @@ Task<Errno> VfsImpl::KeepNamed(InodeRef dir, Bytes name) {
 }
 
 std::shared_ptr<const InodeRef> VfsImpl::AnnounceRemoval(const EntryName& entry) {
-  if (client_->local_replica() == nullptr) {
+  if (!policy_.announces_writers) {
     return nullptr;
   }
   const std::optional<InodeRef> ref = inodes_.Find(kernel_.names().InodeAt(entry));

@@ -58,7 +58,7 @@ class RoundTripTest : public ::testing::Test {
     vfs_ = Vfs::Create(options, client, nodes_.world().machine(3).env());
     Do(vfs_->Start(who_));
     for (int i = 0; i < 100; ++i) {
-      client->KeepWatching(std::to_string(i));
+      client->capabilities().remote_hints->KeepWatching(std::to_string(i));
     }
     nodes_.world().RunFor(10 * kRoundTripMicros);
     if (dir_ != 0) {

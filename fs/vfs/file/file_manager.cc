@@ -201,7 +201,7 @@ std::optional<uint64_t> FileManagerImpl::ContentMark(Ino ino) const {
   if (pin->foreign_changes > 0 && pin->last_write != TimeSpec{}) {
     return std::nullopt;
   }
-  if (client_->local_replica() != nullptr) {  // whose reads change nothing
+  if (!options_.policy.stores_access_times) {  // reads change nothing
     return pin->inode.version.high + pin->inode.version.low;
   }
   // Every change of the content changes the record too; reading changes only when it was read.

@@ -183,8 +183,8 @@ class FileManagerImpl final : public FileManager {
   OrphanReclaimer orphans_;
   DueWork work_;
   SimilarFiles similar_{client_, chunks_.geometry(), &files_};
-  OrphanHolder holder_{
-      {client_, env_.clock, &files_, &publisher_, [this](Ino ino) { return IsOpen(ino); }}};
+  OrphanHolder holder_{{client_, env_.clock, &files_, &publisher_,
+                        [this](Ino ino) { return IsOpen(ino); }, options_.policy}};
   OverlayCompactor compactor_{{client_, env_.clock, &files_, &publisher_, chunks_.geometry(),
                                options_.fold_after_micros, options_.policy}};
   std::atomic<FileHandle> next_handle_{1};

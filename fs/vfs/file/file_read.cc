@@ -160,7 +160,11 @@ Task<void> FileManagerImpl::ReadAhead(Pin pin, uint64_t first, uint64_t count) {
 }
 
 void FileManagerImpl::PrefetchSmall(InodeRef ref) {
-  const auto item = client_->Peek(keys::RecordItem(ref));
+  client::RemoteHints* const hints = client_->capabilities().remote_hints;
+  if (hints == nullptr) {
+    return;
+  }
+  const auto item = hints->Peek(keys::RecordItem(ref));
   if (!item.has_value() || chunks_.disk_cache() != nullptr) {
     return;
   }

@@ -97,7 +97,7 @@ Task<Errno> OrphanHolder::HoldOrphansAmong(std::vector<InodeRef> open, int64_t g
         !IsDueBefore(inode->record, due - grace_millis / kHoldsPerGrace)) {
       continue;
     }
-    if (parts_.client->local_replica() != nullptr) {
+    if (parts_.policy.holds_orphans_long) {
       due += LongHoldMillis(inode->record, now);
       const std::lock_guard lock(held_mutex_);
       held_long_[inode->ref.ino] = inode->ref;

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/file/file_table.h"
 #include "fs/vfs/file/publisher.h"
 
@@ -22,6 +23,7 @@ class OrphanHolder {
     FileTable* files = nullptr;
     Publisher* publisher = nullptr;
     std::function<bool(Ino)> is_open;
+    MountPolicy policy{};
   };
   explicit OrphanHolder(Parts parts) : parts_(std::move(parts)) {}
 

@@ -68,7 +68,7 @@ class Publisher {
   Task<Errno> Publish(FileState* state, const ContentChange* change, PublishOptions options,
                       std::function<void()> published);
   // Whether other machines are told which files are being written.
-  bool announces_writers() const { return client_->local_replica() != nullptr; }
+  bool announces_writers() const { return policy_.announces_writers; }
   // Takes the file's writer back to `stage`, if it is beyond that. Requires state->publishing.
   Task<Errno> Retreat(FileState* state, writers::Stage stage);
 

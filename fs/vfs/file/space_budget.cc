@@ -45,7 +45,9 @@ Task<Result<int64_t>> SpaceBudget::LeftAfter(int64_t wanted) {
 }
 
 Task<Result<int64_t>> SpaceBudget::FreeFor(int64_t wanted, int64_t spare) {
-  co_await client_->Reclaim(static_cast<uint64_t>(buffered_->load() + CostOf(wanted) + spare));
+  if (client::LocalDisk* const disk = client_->capabilities().local_disk) {
+    co_await disk->Reclaim(static_cast<uint64_t>(buffered_->load() + CostOf(wanted) + spare));
+  }
   Result<int64_t> left = co_await LeftAfter(wanted);
   // Others may take the room that was made. That is no reason to refuse while more can be freed.
   bool can_free = make_room_ != nullptr;

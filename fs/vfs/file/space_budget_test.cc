@@ -9,12 +9,17 @@
 namespace kvfs::fs {
 namespace {
 
-class Disk final : public client::ForwardingClient {
+class Disk final : public client::ForwardingClient, public client::LocalDisk {
  public:
   explicit Disk(client::Client* client) : ForwardingClient(client) {}
   Task<Result<client::SpaceInfo>> Space() override {
     ++questions;
     co_return client::SpaceInfo{.total_bytes = 1000 * kMiB, .available_bytes = available};
+  }
+  client::Capabilities capabilities() override {
+    client::Capabilities offered = ForwardingClient::capabilities();
+    offered.local_disk = this;
+    return offered;
   }
   Task<void> Reclaim(uint64_t /*bytes*/) override {
     available += std::exchange(garbage, 0);

@@ -19,7 +19,11 @@ ReferenceSweeper::ReferenceSweeper(client::Client* client, env::Env env)
       nodes_(client, env, {.chunk_bytes = client->info().chunk_bytes}, kNodeCacheBytes) {}
 
 Task<Result<SweptPage>> ReferenceSweeper::Sweep(client::ReferenceCursor cursor) {
-  KVFS_CO_ASSIGN_OR_RETURN(auto page, co_await client_->ListReferences(cursor));
+  client::ChunkReplicas* const replicas = client_->capabilities().chunk_replicas;
+  if (replicas == nullptr) {
+    co_return SweptPage();  // references change in one batch with their transaction
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto page, co_await replicas->ListReferences(cursor));
   co_await LeaveOutUnfinished(&page.references);
   std::map<std::pair<Ino, Ino>, References> by_file;
   for (const client::ListedReference& listed : page.references) {

@@ -23,7 +23,7 @@ class ReferenceSweeper {
  public:
   ReferenceSweeper(client::Client* client, env::Env env);
 
-  // One page of Client::ListReferences, whose errors it has.
+  // One page of ChunkReplicas::ListReferences, whose errors it has.
   Task<Result<SweptPage>> Sweep(client::ReferenceCursor cursor);
   // All pages of the partitions [first, end). How many references were dropped.
   Task<Result<uint64_t>> SweepPartitions(uint32_t first, uint32_t end);

@@ -31,13 +31,21 @@ class InterruptedClient final : public client::ForwardingClient {
   const env::Completion<bool> go_on;
 };
 
-class ListingClient final : public client::ForwardingClient {
+class ListingClient final : public client::ForwardingClient, public client::ChunkReplicas {
  public:
   using ForwardingClient::ForwardingClient;
 
+  client::Capabilities capabilities() override {
+    client::Capabilities offered = ForwardingClient::capabilities();
+    offered.chunk_replicas = this;
+    return offered;
+  }
+  Task<Result<client::ChunkCopies>> GetChunkCopies(client::ChunkId id) override {
+    return base()->capabilities().chunk_replicas->GetChunkCopies(id);
+  }
   Task<Result<client::ReferencePage>> ListReferences(client::ReferenceCursor cursor) override {
     partitions.insert(cursor.partition);
-    return base()->ListReferences(std::move(cursor));
+    return base()->capabilities().chunk_replicas->ListReferences(std::move(cursor));
   }
 
   std::multiset<uint32_t> partitions;

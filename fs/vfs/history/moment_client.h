@@ -33,7 +33,12 @@ class MomentClient final : public client::ForwardingClient {
                                             uint32_t limit) override {
     return Scan(std::move(pk), std::move(begin), std::move(end), limit);
   }
-  std::optional<client::Item> Peek(const client::ItemKey& /*key*/) override { return std::nullopt; }
+  // The cache behind the hints has the present items.
+  client::Capabilities capabilities() override {
+    client::Capabilities offered = ForwardingClient::capabilities();
+    offered.remote_hints = nullptr;
+    return offered;
+  }
 
  private:
   Task<Result<pb::MomentReply>> Read(pb::MomentRequest::Read read);

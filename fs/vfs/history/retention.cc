@@ -111,7 +111,9 @@ Task<Errno> Retention::MakeRoom(uint64_t more_bytes) {
   for (bool has_waited = false; (recorder.is_on() || recorder.uses_moments()) && !stop_;
        has_waited = true) {
     // Also when no history is left: the background job may just have turned it into garbage.
-    co_await parts_->client->Reclaim(needed());
+    if (client::LocalDisk* const disk = parts_->client->capabilities().local_disk) {
+      co_await disk->Reclaim(needed());
+    }
     const auto space = co_await parts_->client->Space();
     KVFS_CO_RETURN_IF_ERROR(ToErrno(space.status()));
     const uint64_t bytes = needed();

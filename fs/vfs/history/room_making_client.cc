@@ -60,7 +60,9 @@ Task<bool> RoomMakingClient::Fits(uint64_t bytes) {
 Task<bool> RoomMakingClient::MakeRoom(uint64_t bytes) {
   bool is_freeing = base()->has_tree_history();
   while (true) {
-    co_await base()->Reclaim(bytes);
+    if (client::LocalDisk* const disk = capabilities().local_disk) {
+      co_await disk->Reclaim(bytes);
+    }
     const bool fits = co_await Fits(bytes);
     if (fits || !is_freeing) {
       co_return fits;

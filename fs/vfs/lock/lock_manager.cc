@@ -112,7 +112,7 @@ Task<Errno> LockManager::Try(LockedFilePtr file, FileLock wanted, std::optional<
     bool is_fresh = false;
     if (table_.IsStale(*file)) {
       // The commit finds out if the local replica was behind.
-      const bool may_be_old = attempt == 0 && client_->local_replica() != nullptr;
+      const bool may_be_old = attempt == 0 && policy_.commits_to_journal;
       const Errno read = co_await store_.Read(file.get(), may_be_old);
       if (!read.ok()) {
         co_return read;
@@ -189,7 +189,7 @@ Task<Errno> LockManager::Try(LockedFilePtr file, FileLock wanted, std::optional<
 Task<FsResult<std::optional<FileLock>>> LockManager::Test(InodeRef ref, FileLock wanted) {
   const LockedFilePtr file = FileOf(ref);
   if (std::lock_guard lock(table_.mutex);
-      table_.KeepsLocked(*file) && client_->local_replica() != nullptr) {
+      table_.KeepsLocked(*file) && policy_.commits_to_journal) {
     co_return file->mine.Conflict(wanted);
   }
   auto guard = co_await file->storing.Lock();
@@ -298,7 +298,7 @@ Task<Errno> LockManager::Reduce(InodeRef ref, LockOwner owner, uint64_t begin, u
       co_return Errno();
     }
   }
-  if (client_->local_replica() != nullptr) {
+  if (policy_.commits_to_journal) {
     NoteUse(file);
   }
   const auto reduce = [&] {
@@ -422,7 +422,7 @@ Task<Errno> LockManager::ConfirmLease(Ino ino, bool may_presume) {
   if (file == nullptr || HoldingOf(ino).is_current) {
     co_return Errno();
   }
-  if (client_->local_replica() == nullptr) {
+  if (!policy_.commits_to_journal) {
     const auto guard = co_await file->storing.Lock();
     if (HoldingOf(ino).is_current) {
       co_return Errno();

@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/model/types.h"
 #include "fs/vfs/lock/hand_overs.h"
 #include "fs/vfs/lock/holding.h"
@@ -144,6 +145,7 @@ class LockManager {
   LockTable table_;
   const LockOptions& options_ = table_.options;
   client::Client* const client_ = table_.client;
+  const MountPolicy policy_ = PolicyOf(/*is_shared=*/true, client_);
   const env::Env env_ = table_.env;
   const uint64_t session_ = table_.session;
   LockStore store_{&table_};

@@ -69,7 +69,7 @@ Task<Errno> LockStore::Read(LockedFile* file, bool may_be_old) {
   file->is_known = false;
   client::ItemKey key(keys::DirectoryPk(file->ref.home), keys::Lock(file->ref.ino));
   Status refreshed;
-  if (client_->local_replica() != nullptr && !may_be_old) {
+  if (policy_.commits_to_journal && !may_be_old) {
     refreshed = co_await RefreshReplica(file);
   }
   Result<std::optional<client::Item>> item = std::optional<client::Item>();
@@ -207,7 +207,7 @@ Task<Errno> LockStore::Store(LockedFile* file, LockRecord next, bool keep) {
     write.value = EncodeLocks(next);
   }
   // On a local-first mount, the file may be in the journal only, behind any amount of data.
-  if (!next.sessions.empty() && client_->local_replica() == nullptr) {
+  if (!next.sessions.empty() && !policy_.commits_to_journal) {
     // So that nothing is left behind by an inode that goes.
     client::Assert exists;
     exists.kind = client::Assert::Kind::kPresent;
@@ -242,7 +242,7 @@ Task<Errno> LockStore::Store(LockedFile* file, LockRecord next, bool keep) {
   // A commit to the local journal reports no state of the trunk. And an expired lease may have been
   // revoked in a journal that the majority has not seen yet.
   const bool is_doubtful =
-      client_->local_replica() != nullptr &&
+      policy_.commits_to_journal &&
       (result.states.empty() ||
        (!file->mine.empty() && file->lease.IsOver(began) && !table_->IsPresumed(*file)));
   file->lease.Renew(began, !result.degraded && !is_doubtful, !file->mine.empty());

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "fs/meta/model/errno.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/lock/lock_table.h"
 
 namespace kvfs::fs {
@@ -53,6 +54,7 @@ class LockStore {
   LockTable* const table_;
   const LockOptions& options_ = table_->options;
   client::Client* const client_ = table_->client;
+  const MountPolicy policy_ = PolicyOf(/*is_shared=*/true, client_);
   const env::Env env_ = table_->env;
   const uint64_t session_ = table_->session;
   std::function<void(Ino)> on_loss_;

@@ -82,7 +82,7 @@ Task<Errno> ErasePush(client::Client* client, const client::Item* item) {
 }  // namespace
 
 Task<Errno> PushKeeper::AfterUpdate(InodeRef directory, Bytes name) {
-  if (parts_.client->local_replica() == nullptr) {
+  if (!parts_.policy.guards_file_groups) {
     co_return Errno();
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto ref, co_await parts_.git->RefAt(directory, name));
@@ -142,7 +142,7 @@ bool PushKeeper::Note(const std::vector<client::Change>& changes) {
 }
 
 Task<Errno> PushKeeper::Settle() {
-  if (parts_.client->local_replica() == nullptr) {
+  if (!parts_.policy.guards_file_groups) {
     co_return Errno();
   }
   std::set<Bytes> due;

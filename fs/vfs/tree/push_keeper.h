@@ -12,6 +12,7 @@
 #include <mutex>
 #include <set>
 
+#include "fs/meta/model/mount_policy.h"
 #include "fs/vfs/tree/git_files.h"
 
 namespace kvfs::fs {
@@ -24,6 +25,7 @@ class PushKeeper {
     Namespace* names = nullptr;  // on that client
     FileManager* files = nullptr;
     const GitFiles* git = nullptr;
+    MountPolicy policy{};
   };
 
   explicit PushKeeper(const Parts& parts) : parts_(parts), mutex_(parts.scheduler) {}

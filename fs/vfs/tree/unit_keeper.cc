@@ -43,7 +43,7 @@ void AddSide(Ino ino, const EntryName& place, const std::string& machine, pb::Co
 
 }  // namespace
 
-bool UnitKeeper::is_on() const { return parts_.client->local_replica() != nullptr; }
+bool UnitKeeper::is_on() const { return parts_.policy.guards_file_groups; }
 
 // ---- Reading and writing ----
 

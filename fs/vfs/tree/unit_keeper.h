@@ -9,6 +9,7 @@
 #include <mutex>
 
 #include "fs/meta/model/entry_name.h"
+#include "fs/meta/model/mount_policy.h"
 #include "fs/meta/model/units.h"
 #include "fs/meta/namespace/namespace.h"
 #include "fs/vfs/file/file_manager.h"
@@ -30,6 +31,7 @@ class UnitKeeper {
     std::function<Ino(const EntryName&)> cached_at{};  // as KernelNames::InodeAt()
     // Waits for what was written under the file's locks. EAGAIN: it is still locked.
     std::function<Task<Errno>(InodeRef)> catch_up{};
+    MountPolicy policy{};
   };
 
   explicit UnitKeeper(Parts parts) : parts_(std::move(parts)), mutex_(parts_.env.scheduler) {}

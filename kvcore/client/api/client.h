@@ -6,25 +6,22 @@
 // Errors beside those named: kUnavailable, kOutcomeUnknown (commits), kCorruption,
 // kIoError, kReadOnly, kNoSpace.
 //
-// No function has a default, so an implementation that omits one does not compile. A wrapper
-// derives from ForwardingClient.
+// Every store answers every function here, and none has a default, so an implementation that omits
+// one does not compile. What only some stores can do is in capabilities.h. A wrapper derives from
+// ForwardingClient.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/api/local_replica.h"
+#include "kvcore/client/api/capabilities.h"
 #include "kvcore/client/api/types.h"
 
 namespace kvfs::client {
-
-// Told that others have changed items. Called by one thread or another; must not wait.
-using ChangeListener = std::function<void(const std::vector<Change>& changes)>;
 
 class Client {
  public:
@@ -32,6 +29,7 @@ class Client {
 
   virtual const StoreInfo& info() const = 0;
   // Whether the items are derived from facts, so that no mount resolves a conflict (tree_rules.h).
+  // It turns true when a cluster is converted, so callers must not keep the answer.
   virtual bool derives_tree() const = 0;
 
   virtual Task<CommitResult> Submit(Commit commit) = 0;
@@ -49,22 +47,13 @@ class Client {
   virtual Task<Result<ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) = 0;
   // As Scan, but only as fresh as GetRecent.
   virtual Task<Result<ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end, uint32_t limit) = 0;
-  // Returns a cached copy of any age, if there is one. It is a hint for prefetching.
-  virtual std::optional<Item> Peek(const ItemKey& key) = 0;
 
   // Bytes [offset, offset + size) of a chunk, cut at its end. kNotFound if nobody has it.
   virtual Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) = 0;
   virtual Task<Result<ChunkInfo>> GetChunkInfo(ChunkId id) = 0;
 
-  virtual Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) = 0;
-  // The references that any home has, to find those that were left over. kUnavailable: a home does
-  // not answer. None where they come and go in one batch with their transaction.
-  virtual Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) = 0;
   // Whether any of the homes of pk answers.
   virtual Task<bool> IsInReach(Bytes pk) = 0;
-  // Starts the work that the first transaction on `pk` would wait for. Stores no item, and may have
-  // no effect.
-  virtual void WarmUp(Bytes pk) = 0;
   // How many nodes are to keep the pk.
   virtual uint32_t ReplicasOf(ByteView pk) const = 0;
 
@@ -85,26 +74,20 @@ class Client {
   virtual Task<Result<bool>> IsWhole(Bytes pk) = 0;
 
   virtual Task<Result<SpaceInfo>> Space() = 0;
-  // As LocalStore::Reclaim(), if the client writes to a store in this process.
-  virtual Task<void> Reclaim(uint64_t /*bytes*/) { co_return; }
 
   // The present hybrid logical time.
   virtual HybridTime Now() = 0;
 
-  // Whom to tell of what others change in the partitions that this client has used lately. An
-  // empty one ends it. Never called where nobody else can change anything. No more than an
-  // accelerator: what it tells is late, comes twice, or does not come.
-  virtual void SetChangeListener(ChangeListener listener) = 0;
-  // The pk counts as used, though nothing of it is asked for now.
-  virtual void KeepWatching(Bytes pk) = 0;
-
   // Whether the nodes that store the items can keep their earlier states (tree_history.h).
+  // It changes with a conversion too.
   virtual bool has_tree_history() const = 0;
   // Passes a request to the history of a node. Node 0 is the one whose items this client reads.
   virtual Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) = 0;
 
+  // Returns the same for as long as the client lives, so callers may keep the pointers.
+  virtual Capabilities capabilities() = 0;
   // Null unless the mount is local-first.
-  virtual LocalReplica* local_replica() = 0;
+  LocalReplica* local_replica() { return capabilities().local_replica; }
 };
 
 }  // namespace kvfs::client

@@ -31,19 +31,11 @@ class ForwardingClient : public Client {
     return base_->ScanRecent(std::move(pk), std::move(begin), std::move(end), limit);
   }
   bool derives_tree() const override { return base_->derives_tree(); }
-  std::optional<Item> Peek(const ItemKey& key) override { return base_->Peek(key); }
   Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) override {
     return base_->ReadChunk(id, offset, size);
   }
   Task<Result<ChunkInfo>> GetChunkInfo(ChunkId id) override { return base_->GetChunkInfo(id); }
-  Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override {
-    return base_->GetChunkCopies(id);
-  }
-  Task<Result<ReferencePage>> ListReferences(ReferenceCursor cursor) override {
-    return base_->ListReferences(std::move(cursor));
-  }
   Task<bool> IsInReach(Bytes pk) override { return base_->IsInReach(std::move(pk)); }
-  void WarmUp(Bytes pk) override { base_->WarmUp(std::move(pk)); }
   uint32_t ReplicasOf(ByteView pk) const override { return base_->ReplicasOf(pk); }
   Task<Status> Sync() override { return base_->Sync(); }
   Task<Result<uint64_t>> AllocateInode() override { return base_->AllocateInode(); }
@@ -55,17 +47,12 @@ class ForwardingClient : public Client {
   }
   Task<Result<bool>> IsWhole(Bytes pk) override { return base_->IsWhole(std::move(pk)); }
   Task<Result<SpaceInfo>> Space() override { return base_->Space(); }
-  Task<void> Reclaim(uint64_t bytes) override { return base_->Reclaim(bytes); }
   HybridTime Now() override { return base_->Now(); }
-  void SetChangeListener(ChangeListener listener) override {
-    base_->SetChangeListener(std::move(listener));
-  }
-  void KeepWatching(Bytes pk) override { base_->KeepWatching(std::move(pk)); }
   bool has_tree_history() const override { return base_->has_tree_history(); }
   Task<Result<Bytes>> AskHistory(uint64_t node, Bytes request) override {
     return base_->AskHistory(node, std::move(request));
   }
-  LocalReplica* local_replica() override { return base_->local_replica(); }
+  Capabilities capabilities() override { return base_->capabilities(); }
 
  protected:
   Client* base() { return base_; }

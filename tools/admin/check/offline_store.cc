@@ -35,7 +35,7 @@ Item ItemOf(ByteView ck, versioning::VersionedValue value) {
 }
 
 // `base` serves the chunks. It has no primary and no clock, so all that needs them ends here.
-class OfflineClient final : public client::ForwardingClient {
+class OfflineClient final : public client::ForwardingClient, public client::ChunkReplicas {
  public:
   OfflineClient(client::Client* base, replication::LocalStore* store, env::Scheduler* scheduler)
       : ForwardingClient(base),
@@ -65,6 +65,14 @@ class OfflineClient final : public client::ForwardingClient {
   Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t /*now_millis*/,
                                                       uint32_t /*limit*/) override {
     co_return std::vector<client::WorkItem>();
+  }
+  client::Capabilities capabilities() override {
+    client::Capabilities offered = ForwardingClient::capabilities();
+    offered.chunk_replicas = this;
+    return offered;
+  }
+  Task<Result<client::ChunkCopies>> GetChunkCopies(client::ChunkId /*id*/) override {
+    co_return client::ChunkCopies();
   }
   Task<Result<client::ReferencePage>> ListReferences(client::ReferenceCursor /*cursor*/) override {
     co_return Status::Unavailable("the other replicas are not asked");
