@@ -5,6 +5,7 @@ add_subdirectory(admin)
 add_subdirectory(import)
 add_subdirectory(observe)
 add_subdirectory(kvfsd)
+add_subdirectory(mount_daemon)
 add_subdirectory(mount)
 
 add_executable(kvfs kvfs_main.cc kvfs_content_commands.cc kvfs_machine_commands.cc)

@@ -2,7 +2,7 @@
 
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
-#include "tools/mount/options/mount_options.h"
+#include "tools/mount_daemon/options/mount_options.h"
 
 namespace kvfs::tools {
 namespace {

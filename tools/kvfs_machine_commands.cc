@@ -5,10 +5,10 @@
 #include "tools/admin/commands/monitoring/events_command.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
-#include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/every_folder.h"
 #include "tools/mount/remove_everywhere.h"
 #include "tools/mount/tunnel_key_options.h"
+#include "tools/mount_daemon/tunnel.h"
 #include "tools/remove_options.h"
 
 namespace kvfs::tools {

@@ -20,7 +20,7 @@
 #include "fs/fuse/kernel/request_loop.h"
 #include "fs/fuse/notify/echo_caller.h"
 #include "fs/fuse/notify/notifier.h"
-#include "fs/vfs/core/vfs.h"
+#include "fs/mount/vfs.h"
 #include "kvcore/base/status.h"
 
 struct fuse_session;

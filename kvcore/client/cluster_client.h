@@ -12,12 +12,12 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/client/api/client.h"
-#include "kvcore/client/api/cluster_uid.h"
+#include "kvcore/api/client.h"
+#include "kvcore/api/cluster_uid.h"
 #include "kvcore/client/cache/item_cache.h"
 #include "kvcore/client/cache/watcher.h"
-#include "kvcore/client/chunks/chunk_client.h"
-#include "kvcore/client/chunks/drops.h"
+#include "kvcore/chunks/client/chunk_client.h"
+#include "kvcore/chunks/client/drops.h"
 #include "kvcore/client/commit/two_phase_committer.h"
 #include "kvcore/client/commit/wide_writes.h"
 #include "kvcore/client/id_allocator.h"

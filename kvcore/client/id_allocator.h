@@ -17,8 +17,8 @@
 #include <mutex>
 #include <optional>
 
-#include "kvcore/client/api/client.h"
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/client.h"
+#include "kvcore/api/types.h"
 #include "kvcore/client/inode_reserve.h"
 #include "kvcore/client/session/op_tracker.h"
 #include "kvcore/env/async_mutex.h"

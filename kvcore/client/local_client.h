@@ -4,7 +4,7 @@
 // reads never lock, they see what the last Apply left.
 #pragma once
 
-#include "kvcore/client/api/client.h"
+#include "kvcore/api/client.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/number_source.h"

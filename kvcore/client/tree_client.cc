@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
+#include "kvcore/chunks/replica/chunk_home.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
-#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::client {
 namespace pb = replication::pb;

@@ -10,7 +10,7 @@
 #include <optional>
 #include <vector>
 
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/client/placement/guarded_peers.h"
 #include "kvcore/client/session/op_tracker.h"
 #include "kvcore/client/session/session_log.h"

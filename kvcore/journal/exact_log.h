@@ -8,7 +8,7 @@
 // Borrows its parts. Thread-safe.
 #pragma once
 
-#include "kvcore/client/api/client.h"
+#include "kvcore/api/client.h"
 #include "kvcore/journal/replicator.h"
 
 namespace kvfs::journal {

@@ -2,7 +2,7 @@
 // machine stands to the others. Borrows its arguments. Thread-safe.
 #pragma once
 
-#include "kvcore/client/api/local_replica.h"
+#include "kvcore/api/local_replica.h"
 #include "kvcore/journal/replicator.h"
 #include "kvcore/journal/state/unsent_inodes.h"
 

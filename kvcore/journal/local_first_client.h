@@ -6,7 +6,7 @@
 
 #include <memory>
 
-#include "kvcore/client/api/forwarding_client.h"
+#include "kvcore/api/forwarding_client.h"
 #include "kvcore/journal/committer.h"
 #include "kvcore/journal/journal_replica.h"
 

@@ -9,7 +9,7 @@
 #include <mutex>
 #include <set>
 
-#include "kvcore/client/api/client.h"
+#include "kvcore/api/client.h"
 #include "kvcore/env/random.h"
 #include "kvcore/journal/cache/thin_cache.h"
 #include "kvcore/journal/content/drop_queue.h"

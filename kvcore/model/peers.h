@@ -44,7 +44,7 @@ enum class Method : uint8_t {
   kRelay = 39,  // to several nodes of a site
   kWatch = 48,
   kChanged = 49,          // one way, to clients
-  kSums = 40,             // of what places hold; kvcore/antientropy
+  kSums = 40,             // of what places hold; kvcore/chunks/repair
   kPlaces = 41,           // what places hold
   kJournalFetch = 42,     // kvcore/journal
   kJournalProgress = 44,  // as kJournalFetch, but without records and so on the request lane

@@ -1,5 +1,5 @@
 // The vocabulary of writing to the store: keys, transactions, chunks, commits.
-// Values, no synchronisation. Users of the store see it through kvcore/client/api/types.h.
+// Values, no synchronisation. Users of the store see it through kvcore/api/types.h.
 #pragma once
 
 #include <cstdint>

@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "kvcore/antientropy/anti_entropy.h"
-#include "kvcore/antientropy/scrubber.h"
-#include "kvcore/antientropy/service.h"
+#include "kvcore/chunks/repair/anti_entropy.h"
+#include "kvcore/chunks/repair/scrubber.h"
+#include "kvcore/chunks/repair/service.h"
 #include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/background_job.h"
@@ -36,16 +36,16 @@
 #include "kvcore/node/topology/rollback_detector.h"
 #include "kvcore/node/topology/roster_keeper.h"
 #include "kvcore/node/watch/watch_service.h"
-#include "kvcore/replication/chunks/chunk_hints.h"
-#include "kvcore/replication/chunks/chunk_home.h"
-#include "kvcore/replication/chunks/chunk_repair.h"
+#include "kvcore/chunks/replica/chunk_hints.h"
+#include "kvcore/chunks/replica/chunk_home.h"
+#include "kvcore/chunks/replica/chunk_repair.h"
 #include "kvcore/replication/coordinator/coordinator.h"
-#include "kvcore/replication/primary/branches.h"
+#include "kvcore/replication/branches/branches.h"
 #include "kvcore/replication/primary/replicated_primary.h"
 #include "kvcore/replication/replica/rebuilder.h"
 #include "kvcore/replication/replica/replica.h"
 #include "kvcore/replication/service/service.h"
-#include "kvcore/replication/service/storage_service.h"
+#include "kvcore/chunks/replica/storage_service.h"
 #include "kvcore/ring/ring_view.h"
 
 namespace kvfs::node {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "kvcore/client/api/tree_rules.h"
+#include "kvcore/api/tree_rules.h"
 #include "kvcore/client/local_client.h"
 #include "kvcore/engine/db/db.h"
 #include "kvcore/env/env.h"

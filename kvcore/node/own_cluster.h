@@ -3,8 +3,8 @@
 
 #include <cstdint>
 
+#include "kvcore/api/cluster_uid.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/api/cluster_uid.h"
 #include "kvcore/env/stop_flag.h"
 
 namespace kvfs::node {

@@ -8,7 +8,8 @@
 #include <memory>
 #include <utility>
 
-#include "kvcore/antientropy/service.h"
+#include "kvcore/chunks/repair/service.h"
+#include "kvcore/chunks/replica/storage_service.h"
 #include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/env.h"
 #include "kvcore/env/job_board.h"
@@ -23,7 +24,6 @@
 #include "kvcore/node/topology/layout_keeper.h"
 #include "kvcore/node/watch/watch_service.h"
 #include "kvcore/replication/service/service.h"
-#include "kvcore/replication/service/storage_service.h"
 
 namespace kvfs::node {
 

@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "kvcore/antientropy/messages.h"
+#include "kvcore/chunks/repair/messages.h"
 
 namespace kvfs::ops {
 namespace {

@@ -6,7 +6,7 @@
 #include <memory>
 #include <vector>
 
-#include "kvcore/antientropy/sum.h"
+#include "kvcore/chunks/repair/sum.h"
 #include "kvcore/base/task.h"
 #include "kvcore/membership/view.h"
 #include "kvcore/model/peers.h"

@@ -1,4 +1,4 @@
 kvfs_module(kvfs_replication
-  FOLDERS quorum merge replica primary chunks coordinator service standalone
+  FOLDERS quorum store branches replica primary merge coordinator service standalone
   DEPS kvfs_model
   TEST_DEPS kvfs_env_sim kvfs_testing)

@@ -17,9 +17,9 @@
 #include <map>
 #include <random>
 
-#include "fs/meta/model/posix.h"
-#include "fs/meta/namespace/namespace.h"
-#include "fs/vfs/file/file_manager.h"
+#include "fs/model/posix.h"
+#include "fs/names/namespace.h"
+#include "fs/files/file_manager.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/node.h"

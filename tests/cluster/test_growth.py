@@ -48,7 +48,8 @@ class Growth(unittest.TestCase):
     def setUp(self):
         base = cluster_harness.make_base()
         self.addCleanup(harness.tear_down, base)
-        folders = ("doc", "fs") if harness.LONG else ("doc/formats", "fs/meta")
+        folders = ("doc", "fs") if harness.LONG else ("doc/formats", "fs/history", "fs/model", "fs/names",
+                                                      "fs/resolver", "fs/tree")
         self.source = make_source(base, "source", (*folders, "kvcore/ring"))
         self.repository = make_repository(base, self.source)
         self.cluster = Cluster()

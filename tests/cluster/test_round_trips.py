@@ -1,6 +1,6 @@
 """Counts the requests that real programs cause on a quorum mount, and checks what nocto gives up.
 
-Caches expire by the clock, so the bounds leave room. fs/vfs/core/vfs_round_trips_test.cc has the
+Caches expire by the clock, so the bounds leave room. fs/mount/tests/vfs_round_trips_test.cc has the
 exact counts."""
 
 import collections

@@ -14,7 +14,8 @@ from cluster_harness import Cluster, binary, make_repository, make_source, run, 
 from harness import compare_trees
 
 # Folders of the sources to copy. The tests name their top directories.
-SMALL = ("doc", "fs") if harness.LONG else ("doc/formats", "fs/meta")
+SMALL = ("doc", "fs") if harness.LONG else ("doc/formats", "fs/history", "fs/model", "fs/names",
+                                            "fs/resolver", "fs/tree")
 LARGE = (*SMALL, "kvcore", "tests/fuse") if harness.LONG else (*SMALL, "kvcore/replication")
 
 

@@ -1,6 +1,6 @@
 #include "tests/crash/fs_script.h"
 
-#include "fs/meta/model/posix.h"
+#include "fs/model/posix.h"
 #include "kvcore/base/hash.h"
 
 namespace kvfs::fs::crash {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/vfs/core/vfs.h"
+#include "fs/mount/vfs.h"
 #include "kvcore/env/sim/sim_world.h"
 
 namespace kvfs::fs::crash {

@@ -7,7 +7,7 @@
 
 #include <algorithm>
 
-#include "fs/meta/fsck/fsck.h"
+#include "fs/fsck/fsck.h"
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/crash/fs_script.h"

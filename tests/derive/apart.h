@@ -5,8 +5,8 @@
 
 #include <regex>
 
-#include "fs/vfs/admin/conflict_list.h"
-#include "fs/vfs/util/program_files.h"
+#include "fs/admin/conflict_list.h"
+#include "fs/programs/program_files.h"
 #include "tests/derive/machine.h"
 
 namespace kvfs::fs::derive {

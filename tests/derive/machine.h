@@ -6,8 +6,8 @@
 #include <memory>
 #include <vector>
 
-#include "fs/meta/derive/filesystem_rules.h"
-#include "fs/vfs/conflict_test_support.h"
+#include "fs/resolver/scenarios/conflict_test_support.h"
+#include "fs/tree/filesystem_rules.h"
 #include "kvcore/journal/log/tree_store.h"
 #include "tests/support/whole_tree.h"
 

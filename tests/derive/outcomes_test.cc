@@ -1,8 +1,8 @@
 // The table of doc/guides/conflicts.md, row by row, and the special cases in guarantees.md.
-#include "fs/meta/model/own_names.h"
-#include "fs/meta/model/xattr_names.h"
-#include "fs/vfs/tree/quotas.h"
-#include "fs/vfs/tree/tree_cloner.h"
+#include "fs/model/own_names.h"
+#include "fs/model/xattr_names.h"
+#include "fs/subtrees/quotas.h"
+#include "fs/subtrees/tree_cloner.h"
 #include "tests/derive/apart.h"
 
 namespace kvfs::fs::derive {

@@ -1,5 +1,5 @@
 // The rules for logs, SQLite, LMDB and git's index.
-#include "fs/meta/model/git_format_test_support.h"
+#include "fs/model/git_format_test_support.h"
 #include "tests/derive/apart.h"
 
 namespace kvfs::fs::derive {

@@ -1,9 +1,9 @@
 // The readers of users' files. git's files never count as a log, and a WAL's frame lies within it.
-#include "fs/meta/model/appended_lines.h"
-#include "fs/meta/model/git_format.h"
-#include "fs/meta/model/sqlite_format.h"
-#include "fs/vfs/local/ignore_list.h"
-#include "fs/vfs/local/own_list.h"
+#include "fs/local/ignore_list.h"
+#include "fs/local/own_list.h"
+#include "fs/model/appended_lines.h"
+#include "fs/model/git_format.h"
+#include "fs/model/sqlite_format.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 

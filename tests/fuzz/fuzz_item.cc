@@ -1,7 +1,7 @@
 // Keys and values of items, and requests of the administration channel; the first byte says
 // which. A version that decodes encodes to the same bytes; a key that parses is made again from
 // its parts.
-#include "fs/chunk/patch.h"
+#include "fs/content/patch.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/versioning/merge.h"

@@ -3,13 +3,13 @@
 // reply, 'd' a delta.
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
+#include "kvcore/chunks/replica/chunk_difference.h"
 #include "kvcore/journal/cache/cache_index.h"
 #include "kvcore/journal/content/chunk_delta.h"
 #include "kvcore/journal/content/reply_packing.h"
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/job_messages.h"
-#include "kvcore/replication/chunks/chunk_difference.h"
 #include "tests/fuzz/check.h"
 #include "tests/fuzz/targets.h"
 

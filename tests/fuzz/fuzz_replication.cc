@@ -5,7 +5,7 @@
 #include <map>
 #include <set>
 
-#include "kvcore/antientropy/service.h"
+#include "kvcore/chunks/repair/service.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/client/cache/watch_message.h"
 #include "kvcore/model/keys.h"

@@ -18,7 +18,8 @@ import command_reference
 SOURCE = Path(__file__).resolve().parents[2]
 BIN = Path()
 # The messages of these folders are printed by one program only, except the daemon's replies (*_admin.cc).
-ONLY_PROGRAM = {"tools/mount/": "kvfs", "tools/import/": "kvfs", "tools/backup/": "kvfs-admin"}
+ONLY_PROGRAM = {"tools/mount/": "kvfs", "tools/mount_daemon/": "kvfs", "tools/import/": "kvfs",
+                "tools/backup/": "kvfs-admin"}
 INCOMPLETE = re.compile(r"is required|needs a value|missing command|requires --")
 
 

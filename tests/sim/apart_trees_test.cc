@@ -3,8 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "fs/meta/derive/filesystem_rules.h"
-#include "fs/meta/fsck/fsck.h"
+#include "fs/fsck/fsck.h"
+#include "fs/tree/filesystem_rules.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/sim/sim_files.h"
 #include "tests/sim/sim_mount.h"

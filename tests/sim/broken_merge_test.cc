@@ -3,8 +3,8 @@
 #include <map>
 #include <random>
 
-#include "fs/meta/fsck/fsck.h"
-#include "fs/vfs/sides_test_support.h"
+#include "fs/fsck/fsck.h"
+#include "fs/mount/tests/sides_test_support.h"
 #include "tests/support/seeds.h"
 
 namespace kvfs::fs {

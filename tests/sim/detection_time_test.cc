@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "fs/vfs/sides_test_support.h"
+#include "fs/mount/tests/sides_test_support.h"
 
 namespace kvfs::fs {
 namespace {

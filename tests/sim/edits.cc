@@ -4,13 +4,13 @@
 #include <map>
 #include <utility>
 
-#include "fs/chunk/patch.h"
-#include "fs/meta/model/conflict.h"
-#include "fs/meta/model/item_pages.h"
-#include "fs/meta/model/keys.h"
-#include "fs/meta/model/posix.h"
-#include "fs/vfs/admin/conflict_list.h"
-#include "fs/vfs/gc/reference_sweeper.h"
+#include "fs/content/patch.h"
+#include "fs/model/conflict.h"
+#include "fs/model/item_pages.h"
+#include "fs/model/keys.h"
+#include "fs/model/posix.h"
+#include "fs/admin/conflict_list.h"
+#include "fs/gc/reference_sweeper.h"
 #include "kvcore/model/keys.h"
 
 namespace kvfs::sim {

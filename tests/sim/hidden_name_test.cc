@@ -5,9 +5,9 @@
 #include <string>
 #include <tuple>
 
-#include "fs/meta/fsck/fsck.h"
-#include "fs/meta/model/names.h"
-#include "fs/vfs/tree/tree_cloner.h"
+#include "fs/fsck/fsck.h"
+#include "fs/model/names.h"
+#include "fs/subtrees/tree_cloner.h"
 #include "tests/sim/partial_merge_test_support.h"
 
 namespace kvfs::fs {

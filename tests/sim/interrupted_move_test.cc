@@ -6,8 +6,8 @@
 #include <tuple>
 #include <utility>
 
-#include "fs/meta/fsck/fsck.h"
-#include "fs/vfs/sides_test_support.h"
+#include "fs/fsck/fsck.h"
+#include "fs/mount/tests/sides_test_support.h"
 
 namespace kvfs::fs {
 namespace {

@@ -2,8 +2,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "fs/meta/model/keys.h"
-#include "kvcore/replication/replica/branch_log.h"
+#include "fs/model/keys.h"
+#include "kvcore/replication/branches/branch_log.h"
 #include "tests/sim/sim_files.h"
 #include "tests/sim/sim_mount.h"
 #include "tests/support/seeds.h"

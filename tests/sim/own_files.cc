@@ -3,8 +3,8 @@
 #include <cassert>
 #include <utility>
 
-#include "fs/meta/model/posix.h"
-#include "fs/vfs/file/content_reader.h"
+#include "fs/files/content_reader.h"
+#include "fs/model/posix.h"
 #include "tests/sim/sim_mount.h"
 #include "tests/sim/workload.h"
 

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/vfs/core/vfs.h"
+#include "fs/mount/vfs.h"
 #include "tests/sim/node_workload.h"
 
 namespace kvfs::sim {

@@ -1,7 +1,7 @@
 // PartialMergeTest: two sides whose nodes merge only on request, one directory at a time.
 #pragma once
 
-#include "fs/vfs/sides_test_support.h"
+#include "fs/mount/tests/sides_test_support.h"
 
 namespace kvfs::fs {
 

@@ -2,7 +2,7 @@
 // resolver does there does not.
 #include <gtest/gtest.h>
 
-#include "fs/meta/fsck/fsck.h"
+#include "fs/fsck/fsck.h"
 #include "tests/sim/partial_merge_test_support.h"
 
 namespace kvfs::fs {

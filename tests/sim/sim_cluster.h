@@ -12,7 +12,7 @@
 #include "kvcore/node/rpc/rpc.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/replication/coordinator/coordinator.h"
-#include "kvcore/replication/primary/branches.h"
+#include "kvcore/replication/branches/branches.h"
 #include "kvcore/replication/primary/replicated_primary.h"
 #include "kvcore/replication/replica/rebuilder.h"
 #include "kvcore/replication/service/service.h"

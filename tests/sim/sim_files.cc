@@ -2,7 +2,7 @@
 
 #include <fcntl.h>
 
-#include "fs/vfs/file/content_reader.h"
+#include "fs/files/content_reader.h"
 
 namespace kvfs::sim {
 namespace {

@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "fs/vfs/core/vfs.h"
+#include "fs/mount/vfs.h"
 
 namespace kvfs::sim {
 

@@ -6,7 +6,7 @@
 #include <functional>
 #include <memory>
 
-#include "fs/vfs/core/vfs.h"
+#include "fs/mount/vfs.h"
 #include "kvcore/journal/local_first_client.h"
 #include "tests/sim/node_workload.h"
 

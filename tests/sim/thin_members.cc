@@ -1,8 +1,8 @@
 #include "tests/sim/thin_members.h"
 
-#include "fs/chunk/content.h"
-#include "fs/meta/model/inode_store.h"
-#include "fs/meta/model/keys.h"
+#include "fs/content/content.h"
+#include "fs/model/inode_store.h"
+#include "fs/model/keys.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/ring/plan.h"
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/fsck/fsck.h"
-#include "fs/meta/model/keys.h"
-#include "fs/meta/model/posix.h"
-#include "fs/vfs/file/content_reader.h"
+#include "fs/fsck/fsck.h"
+#include "fs/model/keys.h"
+#include "fs/model/posix.h"
+#include "fs/files/content_reader.h"
 #include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/findings.h"
 #include "tools/common/cli/fsck_report.h"

@@ -4,8 +4,8 @@
 #include <set>
 #include <string>
 
-#include "fs/vfs/admin/cluster_check.h"
-#include "fs/vfs/gc/reference_sweeper.h"
+#include "fs/admin/cluster_check.h"
+#include "fs/gc/reference_sweeper.h"
 #include "tests/sim/partial_merge_test_support.h"
 
 namespace kvfs::fs {

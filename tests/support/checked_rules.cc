@@ -1,6 +1,6 @@
 #include "tests/support/checked_rules.h"
 
-#include "fs/meta/derive/workspace.h"
+#include "fs/tree/workspace.h"
 #include "tests/support/whole_tree.h"
 
 namespace kvfs::testing {

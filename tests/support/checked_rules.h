@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "fs/meta/derive/filesystem_rules.h"
+#include "fs/tree/filesystem_rules.h"
 
 namespace kvfs::testing {
 

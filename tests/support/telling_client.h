@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/client/api/forwarding_client.h"
+#include "kvcore/api/forwarding_client.h"
 #include "kvcore/env/env.h"
 
 namespace kvfs::testing {

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "fs/meta/model/posix.h"
-#include "fs/meta/namespace/namespace.h"
+#include "fs/model/posix.h"
+#include "fs/names/namespace.h"
 #include "tests/support/local_fs_store.h"
 
 namespace kvfs::testing {

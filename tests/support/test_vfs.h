@@ -8,10 +8,10 @@
 #include <string>
 #include <utility>
 
-#include "fs/meta/fsck/fsck.h"
-#include "fs/meta/model/posix.h"
-#include "fs/vfs/core/vfs.h"
-#include "kvcore/client/api/forwarding_client.h"
+#include "fs/fsck/fsck.h"
+#include "fs/model/posix.h"
+#include "fs/mount/vfs.h"
+#include "kvcore/api/forwarding_client.h"
 #include "kvcore/node/store/store_check.h"
 #include "tests/support/local_fs_store.h"
 

@@ -4,9 +4,9 @@
 #include <cassert>
 #include <list>
 
-#include "fs/meta/derive/cycles.h"
-#include "fs/meta/model/inode_store.h"
-#include "fs/meta/model/keys.h"
+#include "fs/model/inode_store.h"
+#include "fs/model/keys.h"
+#include "fs/tree/cycles.h"
 
 namespace kvfs::testing {
 namespace {

@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "fs/meta/derive/render.h"
+#include "fs/tree/render.h"
 
 namespace kvfs::testing {
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <utility>
 
-#include "fs/meta/model/keys.h"
+#include "fs/model/keys.h"
 #include "kvcore/base/plural.h"
 #include "kvcore/client/cluster_client.h"
 #include "kvcore/client/placement/layout_follower.h"

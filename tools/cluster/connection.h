@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "kvcore/base/status.h"
-#include "kvcore/client/api/cluster_uid.h"
+#include "kvcore/api/cluster_uid.h"
 #include "kvcore/env/env.h"
 #include "kvcore/model/peers.h"
 #include "kvcore/node/rpc/rpc.h"

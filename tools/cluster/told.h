@@ -4,7 +4,7 @@
 #include <map>
 #include <vector>
 
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/ring/ring_view.h"
 #include "tools/cluster/connection.h"
 #include "tools/common/cli/members.h"

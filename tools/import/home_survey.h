@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/vfs/local/ignore_rules.h"
+#include "fs/local/ignore_rules.h"
 
 namespace kvfs::tools {
 

@@ -8,9 +8,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "fs/vfs/local/local_numbers.h"
-#include "fs/vfs/tree/trash.h"
-#include "fs/vfs/tree/trash_hour.h"
+#include "fs/local/local_numbers.h"
+#include "fs/subtrees/trash.h"
+#include "fs/subtrees/trash_hour.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"

@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <tuple>
 
-#include "fs/meta/model/groups.h"
-#include "fs/meta/model/own_names.h"
-#include "fs/meta/model/program_names.h"
-#include "fs/meta/model/sqlite_format.h"
-#include "fs/meta/model/union_rules.h"
+#include "fs/model/groups.h"
+#include "fs/model/own_names.h"
+#include "fs/model/program_names.h"
+#include "fs/model/sqlite_format.h"
+#include "fs/model/union_rules.h"
 
 namespace kvfs::tools {
 namespace {

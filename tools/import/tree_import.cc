@@ -11,10 +11,10 @@
 #include <thread>
 #include <utility>
 
-#include "fs/meta/model/groups.h"
-#include "fs/meta/model/own_names.h"
-#include "fs/meta/model/sqlite_format.h"
-#include "fs/vfs/local/staged_name.h"
+#include "fs/local/staged_name.h"
+#include "fs/model/groups.h"
+#include "fs/model/own_names.h"
+#include "fs/model/sqlite_format.h"
 #include "tools/common/os/paths.h"
 #include "tools/import/local_files.h"
 #include "tools/import/meeting_rules.h"

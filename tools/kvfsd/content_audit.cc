@@ -1,7 +1,7 @@
 #include "tools/kvfsd/content_audit.h"
 
-#include "fs/meta/model/posix.h"
-#include "fs/vfs/cache/content_walk.h"
+#include "fs/cache/content_walk.h"
+#include "fs/model/posix.h"
 #include "kvcore/base/plural.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/pk_items.h"

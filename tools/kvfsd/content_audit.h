@@ -5,7 +5,7 @@
 // Borrows its arguments. Thread-safe.
 #pragma once
 
-#include "fs/meta/model/inode_store.h"
+#include "fs/model/inode_store.h"
 #include "kvcore/env/background_job.h"
 #include "kvcore/ops/cluster_admin.h"
 

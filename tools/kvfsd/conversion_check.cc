@@ -1,7 +1,7 @@
 #include "tools/kvfsd/conversion_check.h"
 
-#include "fs/meta/model/inode_store.h"
-#include "fs/meta/model/keys.h"
+#include "fs/model/inode_store.h"
+#include "fs/model/keys.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::tools {

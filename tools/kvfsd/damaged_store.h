@@ -7,8 +7,8 @@
 #include <cstdint>
 #include <string>
 
+#include "kvcore/api/cluster_uid.h"
 #include "kvcore/base/status.h"
-#include "kvcore/client/api/cluster_uid.h"
 #include "tools/kvfsd/node_service.h"
 
 namespace kvfs::tools {

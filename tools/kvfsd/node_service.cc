@@ -12,8 +12,8 @@
 #include <thread>
 #include <utility>
 
-#include "fs/meta/derive/filesystem_rules.h"
-#include "fs/meta/model/keys.h"
+#include "fs/tree/filesystem_rules.h"
+#include "fs/model/keys.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/access/cluster_guard.h"

@@ -7,7 +7,7 @@
 #include <optional>
 #include <utility>
 
-#include "fs/meta/model/keys.h"
+#include "fs/model/keys.h"
 #include "kvcore/client/placement/layout_placement.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/node/store/engine_local_store.h"

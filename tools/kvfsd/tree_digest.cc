@@ -2,9 +2,9 @@
 
 #include <set>
 
-#include "fs/meta/model/inode_store.h"
-#include "fs/meta/model/keys.h"
-#include "fs/meta/model/writers.h"
+#include "fs/model/inode_store.h"
+#include "fs/model/keys.h"
+#include "fs/model/writers.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/journal/log/keys.h"

@@ -4,13 +4,13 @@
 
 #include <map>
 
-#include "fs/chunk/content.h"
-#include "fs/chunk/patch.h"
-#include "fs/meta/model/conflict.h"
-#include "fs/meta/model/inode_store.h"
-#include "fs/meta/model/keys.h"
-#include "fs/meta/moments/moments.pb.h"
-#include "fs/vfs/local/ignore_list.h"
+#include "fs/content/content.h"
+#include "fs/content/patch.h"
+#include "fs/history/moments/moments.pb.h"
+#include "fs/local/ignore_list.h"
+#include "fs/model/conflict.h"
+#include "fs/model/inode_store.h"
+#include "fs/model/keys.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/proto/admin.pb.h"

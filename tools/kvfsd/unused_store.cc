@@ -3,8 +3,8 @@
 #include <utility>
 #include <vector>
 
-#include "fs/meta/model/inode_store.h"
-#include "fs/meta/model/keys.h"
+#include "fs/model/inode_store.h"
+#include "fs/model/keys.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/cluster_items.h"

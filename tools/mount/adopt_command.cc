@@ -7,7 +7,7 @@
 #include <format>
 #include <sstream>
 
-#include "fs/vfs/local/ignore_list.h"
+#include "fs/local/ignore_list.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "kvcore/engine/db/store_key.h"
@@ -29,12 +29,12 @@
 #include "tools/mount/folder/folder_swap.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/invite_command.h"
-#include "tools/mount/options/folder_mark.h"
-#include "tools/mount/options/option_words.h"
-#include "tools/mount/options/remembered_options.h"
-#include "tools/mount/options/root_access.h"
-#include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
+#include "tools/mount_daemon/options/folder_mark.h"
+#include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/remembered_options.h"
+#include "tools/mount_daemon/options/root_access.h"
+#include "tools/mount_daemon/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {

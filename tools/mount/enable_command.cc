@@ -15,10 +15,10 @@
 #include "tools/common/os/process.h"
 #include "tools/mount/locked_home.h"
 #include "tools/mount/mount_unit.h"
-#include "tools/mount/options/daemon_options.h"
-#include "tools/mount/options/option_words.h"
-#include "tools/mount/options/run_record.h"
 #include "tools/mount/umount.h"
+#include "tools/mount_daemon/options/daemon_options.h"
+#include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/run_record.h"
 
 namespace kvfs::tools {
 namespace {

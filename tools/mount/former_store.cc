@@ -10,9 +10,9 @@
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 #include "tools/import/import_command.h"
-#include "tools/mount/options/option_words.h"
-#include "tools/mount/options/settings.h"
 #include "tools/mount/umount.h"
+#include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/settings.h"
 
 namespace kvfs::tools {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "kvcore/base/status.h"
-#include "tools/mount/options/mount_checks.h"
+#include "tools/mount_daemon/options/mount_checks.h"
 
 namespace kvfs::tools {
 

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <thread>
 
-#include "fs/vfs/history/history.h"
+#include "fs/history/restore/history.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/cluster/connection.h"
@@ -15,12 +15,12 @@
 #include "tools/common/os/process.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/folder_keys.h"
-#include "tools/mount/options/daemon_options.h"
-#include "tools/mount/options/option_words.h"
-#include "tools/mount/options/run_record.h"
-#include "tools/mount/options/settings.h"
-#include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
+#include "tools/mount_daemon/options/daemon_options.h"
+#include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/run_record.h"
+#include "tools/mount_daemon/options/settings.h"
+#include "tools/mount_daemon/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {

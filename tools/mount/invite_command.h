@@ -5,7 +5,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
-#include "tools/mount/options/settings.h"
+#include "tools/mount_daemon/options/settings.h"
 
 namespace kvfs::tools {
 

@@ -27,15 +27,15 @@
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/ssh_forwarder.h"
 #include "tools/kvfsd/unused_store.h"
-#include "tools/mount/daemon/tunnel.h"
 #include "tools/mount/enable_command.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/join_key.h"
-#include "tools/mount/options/mount_checks.h"
-#include "tools/mount/options/option_words.h"
-#include "tools/mount/options/remembered_options.h"
-#include "tools/mount/options/settings.h"
-#include "tools/mount/options/store_places.h"
+#include "tools/mount_daemon/options/mount_checks.h"
+#include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/remembered_options.h"
+#include "tools/mount_daemon/options/settings.h"
+#include "tools/mount_daemon/options/store_places.h"
+#include "tools/mount_daemon/tunnel.h"
 
 namespace kvfs::tools {
 namespace {

@@ -7,7 +7,7 @@
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/former_store.h"
-#include "tools/mount/options/store_places.h"
+#include "tools/mount_daemon/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {

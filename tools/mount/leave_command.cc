@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "fs/meta/model/xattr_names.h"
+#include "fs/model/xattr_names.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/commands/files/sync_command.h"
 #include "tools/admin/connect/ask.h"
@@ -22,11 +22,11 @@
 #include "tools/mount/enable_command.h"
 #include "tools/mount/folder/folder_swap.h"
 #include "tools/mount/former_store.h"
-#include "tools/mount/options/daemon_options.h"
-#include "tools/mount/options/folder_mark.h"
-#include "tools/mount/options/option_words.h"
-#include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
+#include "tools/mount_daemon/options/daemon_options.h"
+#include "tools/mount_daemon/options/folder_mark.h"
+#include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {

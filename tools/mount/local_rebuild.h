@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 #include "kvcore/base/secret_key.h"
 #include "kvcore/base/status.h"
 

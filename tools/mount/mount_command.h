@@ -2,7 +2,7 @@
 #pragma once
 
 #include "kvcore/base/status.h"
-#include "tools/mount/options/mount_options.h"
+#include "tools/mount_daemon/options/mount_options.h"
 
 namespace kvfs::tools {
 

@@ -1,7 +1,7 @@
 #include "tools/mount/mount_unit.h"
 
 #include "tools/common/cli/printable.h"
-#include "tools/mount/options/option_words.h"
+#include "tools/mount_daemon/options/option_words.h"
 
 namespace kvfs::tools {
 namespace {

@@ -14,16 +14,16 @@
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/kvfsd/damaged_store.h"
-#include "tools/mount/daemon/own_node.h"
 #include "tools/mount/folder/folder_swap.h"
 #include "tools/mount/folder/store_rescue.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/join_command.h"
 #include "tools/mount/local_rebuild.h"
-#include "tools/mount/options/option_words.h"
-#include "tools/mount/options/settings.h"
-#include "tools/mount/options/store_places.h"
 #include "tools/mount/umount.h"
+#include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/settings.h"
+#include "tools/mount_daemon/options/store_places.h"
+#include "tools/mount_daemon/own_node.h"
 
 namespace kvfs::tools {
 namespace {

@@ -8,9 +8,9 @@
 #include "tools/common/cli/confirm.h"
 #include "tools/common/os/process.h"
 #include "tools/mount/folder_keys.h"
-#include "tools/mount/options/run_record.h"
-#include "tools/mount/options/settings.h"
-#include "tools/mount/options/store_places.h"
+#include "tools/mount_daemon/options/run_record.h"
+#include "tools/mount_daemon/options/settings.h"
+#include "tools/mount_daemon/options/store_places.h"
 
 namespace kvfs::tools {
 namespace {

@@ -8,7 +8,7 @@
 #include "tools/admin/render/print.h"
 #include "tools/admin/render/render_jobs.h"
 #include "tools/cluster/token.h"
-#include "tools/mount/options/daemon_options.h"
+#include "tools/mount_daemon/options/daemon_options.h"
 
 namespace kvfs::tools {
 namespace {

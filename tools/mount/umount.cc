@@ -23,8 +23,8 @@
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
-#include "tools/mount/options/mount_checks.h"
-#include "tools/mount/options/run_record.h"
+#include "tools/mount_daemon/options/mount_checks.h"
+#include "tools/mount_daemon/options/run_record.h"
 
 namespace kvfs::tools {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
-#include "tools/mount/options/run_record.h"
+#include "tools/mount_daemon/options/run_record.h"
 
 namespace kvfs::tools {
 

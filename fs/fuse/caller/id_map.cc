@@ -2,8 +2,8 @@
 
 #include <charconv>
 
-#include "fs/meta/model/posix_acl.h"
-#include "fs/meta/model/xattr_names.h"
+#include "fs/model/posix_acl.h"
+#include "fs/model/xattr_names.h"
 
 namespace kvfs::fs {
 namespace {

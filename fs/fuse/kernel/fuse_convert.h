@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "fs/fuse/caller/id_map.h"
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 
 namespace kvfs::fs {
 

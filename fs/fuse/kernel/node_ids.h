@@ -7,7 +7,7 @@
 #include <span>
 #include <unordered_map>
 
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 
 namespace kvfs::fs {
 

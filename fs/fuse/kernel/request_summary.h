@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 
 namespace kvfs::fs {
 

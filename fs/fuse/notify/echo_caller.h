@@ -1,4 +1,4 @@
-// EchoCaller: makes the system calls of echoes (fs/vfs/events/echo.h). echo_ops.cc answers them.
+// EchoCaller: makes the system calls of echoes (fs/mount/events/echo.h). echo_ops.cc answers them.
 // Owned by the FuseMount. Thread-safe. Call Stop() while requests are still served.
 #pragma once
 
@@ -10,7 +10,7 @@
 #include <string>
 #include "fs/fuse/notify/keyed_workers.h"
 #include "fs/fuse/notify/suspend_watch.h"
-#include "fs/vfs/events/echo.h"
+#include "fs/mount/events/echo.h"
 
 namespace kvfs::fs {
 

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "fs/fuse/kernel/libfuse.h"
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 
 namespace kvfs::fs {
 

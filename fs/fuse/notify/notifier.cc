@@ -12,7 +12,7 @@
 #include "fs/fuse/notify/grow_probe.h"
 #include "fs/fuse/notify/own_mount.h"
 #include "fs/fuse/notify/raw_notifications.h"
-#include "fs/vfs/core/late_replies.h"
+#include "fs/mount/coherence/late_replies.h"
 
 namespace kvfs::fs {
 namespace {

@@ -20,7 +20,7 @@
 #include "fs/fuse/kernel/fuse_options.h"
 #include "fs/fuse/kernel/node_ids.h"
 #include "fs/fuse/notify/keyed_workers.h"
-#include "fs/vfs/core/kernel_cache.h"
+#include "fs/mount/coherence/kernel_cache.h"
 
 struct fuse_session;
 

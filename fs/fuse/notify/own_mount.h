@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "fs/meta/model/errno.h"
+#include "fs/model/errno.h"
 
 namespace kvfs::fs {
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <span>
 
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 
 namespace kvfs::fs {
 

@@ -5,7 +5,7 @@
 #include "fs/fuse/kernel/fuse_convert.h"
 #include "fs/fuse/requests/fuse_server.h"
 #include "fs/fuse/requests/privileges.h"
-#include "fs/meta/model/xattr_names.h"
+#include "fs/model/xattr_names.h"
 #include "kvcore/env/posix/held_directory.h"
 
 namespace kvfs::fs {

@@ -11,7 +11,7 @@
 #include "fs/fuse/notify/grow_probe.h"
 #include "fs/fuse/requests/fuse_server.h"
 #include "fs/fuse/requests/privileges.h"
-#include "fs/meta/model/posix.h"
+#include "fs/model/posix.h"
 
 namespace kvfs::fs {
 namespace {

@@ -15,7 +15,7 @@
 
 #include "fs/fuse/kernel/libfuse.h"
 #include "fs/fuse/requests/dispatch.h"
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 
 namespace kvfs::fs {
 

@@ -15,8 +15,8 @@
 #include "fs/fuse/notify/suspend_watch.h"
 #include "fs/fuse/requests/fuse_request.h"
 #include "fs/fuse/requests/path_retries.h"
-#include "fs/vfs/core/vfs.h"
-#include "fs/vfs/local/local_numbers.h"
+#include "fs/mount/vfs.h"
+#include "fs/local/local_numbers.h"
 
 namespace kvfs::fs {
 

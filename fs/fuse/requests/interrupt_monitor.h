@@ -16,7 +16,7 @@
 #include <utility>
 
 #include "fs/fuse/requests/pending_requests.h"
-#include "fs/vfs/core/kernel_cache.h"
+#include "fs/mount/coherence/kernel_cache.h"
 
 namespace kvfs::fs {
 

@@ -13,7 +13,7 @@
 #include <optional>
 #include <unordered_map>
 
-#include "fs/vfs/core/vfs.h"
+#include "fs/mount/vfs.h"
 
 namespace kvfs::fs {
 

@@ -1,7 +1,7 @@
 #include "fs/fuse/requests/privileges.h"
 
-#include "fs/meta/model/posix.h"
-#include "fs/meta/model/xattr_names.h"
+#include "fs/model/posix.h"
+#include "fs/model/xattr_names.h"
 
 namespace kvfs::fs {
 

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/client/cache/known_items.h"
 #include "kvcore/model/epoch.h"
 

@@ -9,7 +9,7 @@
 #include <map>
 #include <optional>
 
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 
 namespace kvfs::client {
 

@@ -17,7 +17,7 @@
 #include <set>
 #include <vector>
 
-#include "kvcore/client/api/client.h"
+#include "kvcore/api/client.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/model/peers.h"

@@ -13,8 +13,8 @@
 #include <mutex>
 #include <utility>
 
+#include "kvcore/api/types.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/api/types.h"
 #include "kvcore/env/deadline.h"
 #include "kvcore/env/scheduler.h"
 

@@ -19,7 +19,7 @@
 #include <optional>
 #include <vector>
 
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/client/cache/watcher.h"
 #include "kvcore/client/commit/collision_backoff.h"
 #include "kvcore/client/commit/group_committer.h"

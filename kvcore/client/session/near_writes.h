@@ -16,7 +16,7 @@
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/task.h"
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/client/placement/guarded_peers.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/scheduler.h"

@@ -10,7 +10,7 @@
 #include <optional>
 #include <vector>
 
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/client/session/seen_states.h"
 #include "kvcore/env/message_bus.h"
 #include "kvcore/proto/replication.pb.h"

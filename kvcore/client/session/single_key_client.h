@@ -10,7 +10,7 @@
 #include <functional>
 #include <optional>
 
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/client/cache/item_cache.h"
 #include "kvcore/client/cache/watcher.h"
 #include "kvcore/client/session/branched_pks.h"

@@ -5,7 +5,7 @@
 #include <atomic>
 #include <vector>
 
-#include "kvcore/client/api/content_cache.h"
+#include "kvcore/api/content_cache.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/state/shared.h"
 

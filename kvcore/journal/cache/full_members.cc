@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "kvcore/base/hash.h"
-#include "kvcore/replication/chunks/chunk_hints.h"
+#include "kvcore/chunks/replica/chunk_hints.h"
 
 namespace kvfs::journal {
 namespace {

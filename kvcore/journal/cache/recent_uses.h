@@ -6,7 +6,7 @@
 #include <mutex>
 #include <set>
 
-#include "kvcore/client/api/content_cache.h"
+#include "kvcore/api/content_cache.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/model/types.h"
 

@@ -3,8 +3,8 @@
 #include <bitset>
 #include <cstring>
 #include "kvcore/base/hash.h"
+#include "kvcore/chunks/replica/chunk_home.h"
 #include "kvcore/model/wire_compression.h"
-#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::journal {
 namespace {

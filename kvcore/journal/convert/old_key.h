@@ -7,7 +7,7 @@
 #include <set>
 
 #include "kvcore/proto/journal.pb.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/store/replica_store.h"
 #include "kvcore/versioning/version.h"
 
 namespace kvfs::journal {

@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "kvcore/journal/log/pending_item.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/store/replica_store.h"
 
 namespace kvfs::journal {
 

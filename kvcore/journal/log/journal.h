@@ -10,11 +10,11 @@
 #include <shared_mutex>
 #include <vector>
 
+#include "kvcore/chunks/replica/chunk_home.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/journal/log/journal_state.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/journal/log/tree_store.h"
-#include "kvcore/replication/chunks/chunk_home.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::journal {

@@ -2,9 +2,9 @@
 
 #include <cstring>
 
+#include "kvcore/chunks/replica/chunk_home.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
-#include "kvcore/replication/chunks/chunk_home.h"
 
 namespace kvfs::journal {
 namespace {

@@ -7,7 +7,7 @@
 
 #include <vector>
 
-#include "kvcore/client/api/tree_rules.h"
+#include "kvcore/api/tree_rules.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/local_store.h"
 #include "kvcore/proto/journal.pb.h"

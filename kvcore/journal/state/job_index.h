@@ -5,7 +5,7 @@
 #include <mutex>
 #include <vector>
 
-#include "kvcore/client/api/local_replica.h"
+#include "kvcore/api/local_replica.h"
 #include "kvcore/journal/state/shared.h"
 
 namespace kvfs::journal {

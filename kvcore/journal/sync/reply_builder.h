@@ -5,7 +5,7 @@
 
 #include <set>
 #include <vector>
-#include "kvcore/client/api/local_replica.h"
+#include "kvcore/api/local_replica.h"
 #include "kvcore/journal/content/reply_packing.h"
 #include "kvcore/journal/state/shared.h"
 

@@ -15,7 +15,7 @@
 #include "kvcore/journal/state/shared.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/replication/coordinator/coordinator.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/store/replica_store.h"
 
 namespace kvfs::journal {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "kvcore/client/api/cluster_uid.h"
+#include "kvcore/api/cluster_uid.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/env/message_bus.h"
 

@@ -3,9 +3,9 @@
 #include <utility>
 #include <vector>
 
-#include "kvcore/antientropy/anti_entropy.h"
+#include "kvcore/chunks/repair/anti_entropy.h"
 #include "kvcore/model/keys.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/store/replica_store.h"
 
 namespace kvfs::node {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "kvcore/base/task.h"
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/env/random.h"
 #include "kvcore/model/local_store.h"
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/client/api/cluster_uid.h"
+#include "kvcore/api/cluster_uid.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/number_source.h"
@@ -13,7 +13,7 @@
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/proto/node.pb.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/store/replica_store.h"
 #include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::node {

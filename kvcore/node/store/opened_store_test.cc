@@ -10,7 +10,7 @@
 #include "kvcore/node/node.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/store/replica_store.h"
 
 namespace kvfs::node {
 namespace {

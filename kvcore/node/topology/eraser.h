@@ -10,7 +10,7 @@
 
 #include "kvcore/client/placement/ring_placement.h"
 #include "kvcore/env/background_job.h"
-#include "kvcore/replication/chunks/chunk_repair.h"
+#include "kvcore/chunks/replica/chunk_repair.h"
 #include "kvcore/replication/replica/state_transfer.h"
 
 namespace kvfs::node {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kvcore/antientropy/anti_entropy.h"
+#include "kvcore/chunks/repair/anti_entropy.h"
 #include "kvcore/env/concurrently.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"

@@ -20,8 +20,8 @@
 #include "kvcore/env/clock.h"
 #include "kvcore/journal/state/roster.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/chunks/chunk_copy.h"
-#include "kvcore/replication/chunks/chunk_repair.h"
+#include "kvcore/chunks/replica/chunk_copy.h"
+#include "kvcore/chunks/replica/chunk_repair.h"
 #include "kvcore/replication/replica/rebuilder.h"
 #include "kvcore/replication/replica/replica.h"
 

@@ -22,7 +22,7 @@
 #include "kvcore/replication/coordinator/quorum_reader.h"
 #include "kvcore/replication/coordinator/replica_round.h"
 #include "kvcore/replication/coordinator/stall_watch.h"
-#include "kvcore/replication/merge/merge_wait.h"
+#include "kvcore/replication/branches/merge_wait.h"
 #include "kvcore/replication/quorum/placement.h"
 
 namespace kvfs::replication {

@@ -10,7 +10,7 @@
 #include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
-#include "kvcore/replication/merge/branch_merge.h"
+#include "kvcore/replication/branches/branch_merge.h"
 
 namespace kvfs::replication {
 namespace {

@@ -12,8 +12,8 @@
 #include "kvcore/model/epoch.h"
 #include "kvcore/model/realm.h"
 #include "kvcore/proto/replication.pb.h"
-#include "kvcore/replication/replica/branch_store.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/branches/branch_store.h"
+#include "kvcore/replication/store/replica_store.h"
 
 namespace kvfs::replication {
 

@@ -16,7 +16,7 @@
 #include "kvcore/env/task_set.h"
 #include "kvcore/env/transfer_window.h"
 #include "kvcore/replication/quorum/placement.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/store/replica_store.h"
 #include "kvcore/replication/replica/state_transfer.h"
 
 namespace kvfs::replication {

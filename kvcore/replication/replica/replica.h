@@ -2,10 +2,10 @@
 // Callers use the parts directly. Borrows its constructor arguments. Thread-safe.
 #pragma once
 
-#include "kvcore/replication/replica/branch_store.h"
+#include "kvcore/replication/branches/branch_store.h"
 #include "kvcore/replication/replica/home.h"
-#include "kvcore/replication/replica/replica_store.h"
 #include "kvcore/replication/replica/state_transfer.h"
+#include "kvcore/replication/store/replica_store.h"
 
 namespace kvfs::replication {
 

@@ -14,9 +14,9 @@
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
 #include "kvcore/model/peers.h"
-#include "kvcore/replication/replica/branch_store.h"
-#include "kvcore/replication/replica/difference.h"
-#include "kvcore/replication/replica/replica_store.h"
+#include "kvcore/replication/branches/branch_store.h"
+#include "kvcore/replication/store/difference.h"
+#include "kvcore/replication/store/replica_store.h"
 
 namespace kvfs::replication {
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "kvcore/model/peers.h"
-#include "kvcore/replication/primary/branches.h"
+#include "kvcore/replication/branches/branches.h"
 #include "kvcore/replication/primary/replicated_primary.h"
 #include "kvcore/replication/replica/replica.h"
 

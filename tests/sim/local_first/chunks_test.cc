@@ -1,5 +1,5 @@
 // When chunks are sent and dropped.
-#include "fs/meta/model/keys.h"
+#include "fs/model/keys.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/proto/rpc.pb.h"
 #include "tests/sim/local_first/machines_test_support.h"

@@ -1,5 +1,5 @@
 // What stays exact on local-first mounts: locks, strong directories and change notices.
-#include "fs/vfs/file/content_reader.h"
+#include "fs/files/content_reader.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {

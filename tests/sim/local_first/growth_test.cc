@@ -1,7 +1,7 @@
 // Space that returns while machines are absent or full.
 #include <cstdlib>
-#include "fs/meta/model/keys.h"
-#include "fs/vfs/gc/reference_sweeper.h"
+#include "fs/gc/reference_sweeper.h"
+#include "fs/model/keys.h"
 #include "tests/sim/local_first/machines_test_support.h"
 #include "tests/sim/thin_members.h"
 

@@ -1,7 +1,7 @@
 // A fixture of three simulated machines that keep history.
 #pragma once
 
-#include "fs/vfs/history/history.h"
+#include "fs/history/restore/history.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {

@@ -1,5 +1,5 @@
 // A union of large directories takes several batches. Nobody sees the states between them.
-#include "fs/vfs/history/moment_client.h"
+#include "fs/history/restore/moment_client.h"
 #include "tests/sim/local_first/history_test_support.h"
 
 namespace kvfs::sim {

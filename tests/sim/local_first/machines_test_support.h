@@ -5,7 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "fs/meta/derive/filesystem_rules.h"
+#include "fs/tree/filesystem_rules.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/node/local_first.h"
 #include "tests/sim/sim_files.h"

@@ -1,7 +1,7 @@
 // Every rewind gives a tree that the machine has shown, at most the stated time earlier.
 #include <map>
 
-#include "fs/meta/history/thinning.h"
+#include "fs/history/entries/thinning.h"
 #include "tests/sim/local_first/history_test_support.h"
 
 namespace kvfs::sim {

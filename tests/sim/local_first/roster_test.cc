@@ -1,6 +1,6 @@
 // Machines that are added, removed and replaced while most others are off.
-#include "fs/vfs/cache/on_demand.h"
-#include "fs/vfs/file/content_reader.h"
+#include "fs/cache/on_demand.h"
+#include "fs/files/content_reader.h"
 #include "kvcore/node/rpc/bus_fork.h"
 #include "tests/sim/local_first/roster_test_support.h"
 

@@ -1,5 +1,5 @@
 // Machines that reach each other only through a third.
-#include "fs/meta/model/keys.h"
+#include "fs/model/keys.h"
 #include "kvcore/journal/exact_item.h"
 #include "tests/sim/local_first/machines_test_support.h"
 

@@ -1,5 +1,5 @@
 // Thin members: what they fetch, what they may evict, and what the full ones keep for them.
-#include "fs/vfs/cache/on_demand.h"
+#include "fs/cache/on_demand.h"
 #include "kvcore/proto/rpc.pb.h"
 #include "tests/sim/local_first/machines_test_support.h"
 #include "tests/sim/thin_members.h"

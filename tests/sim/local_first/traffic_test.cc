@@ -1,5 +1,5 @@
 // How many bytes and round trips a change or a first copy costs.
-#include "kvcore/client/api/forwarding_client.h"
+#include "kvcore/api/forwarding_client.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {

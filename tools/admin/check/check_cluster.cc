@@ -3,7 +3,7 @@
 #include <cstring>
 #include <string>
 
-#include "fs/vfs/admin/cluster_check.h"
+#include "fs/admin/cluster_check.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/store/store_check.h"

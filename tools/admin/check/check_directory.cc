@@ -7,10 +7,10 @@
 #include <cstring>
 #include <memory>
 
-#include "fs/meta/fsck/fsck.h"
-#include "fs/meta/model/keys.h"
-#include "fs/vfs/admin/cluster_check.h"
-#include "kvcore/client/api/forwarding_client.h"
+#include "fs/fsck/fsck.h"
+#include "fs/model/keys.h"
+#include "fs/admin/cluster_check.h"
+#include "kvcore/api/forwarding_client.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/node.h"

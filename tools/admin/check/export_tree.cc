@@ -10,9 +10,9 @@
 #include <set>
 #include <utility>
 
-#include "fs/meta/model/keys.h"
-#include "fs/meta/model/names.h"
-#include "fs/vfs/local/spool_name.h"
+#include "fs/local/spool_name.h"
+#include "fs/model/keys.h"
+#include "fs/model/names.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/admin/check/stored_tree.h"
 #include "tools/backup/entry_files.h"

@@ -1,8 +1,8 @@
 // FsckContents: the chunk references that fsck needs to give a file another number.
 #pragma once
 
-#include "fs/vfs/file/chunk_reader.h"
-#include "fs/vfs/file/conflict_content.h"
+#include "fs/files/chunk_reader.h"
+#include "fs/files/conflict_content.h"
 
 namespace kvfs::tools {
 

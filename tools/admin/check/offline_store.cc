@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "fs/meta/derive/filesystem_rules.h"
+#include "fs/tree/filesystem_rules.h"
+#include "kvcore/api/forwarding_client.h"
 #include "kvcore/base/coding.h"
-#include "kvcore/client/api/forwarding_client.h"
 #include "kvcore/client/local_client.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/env/posix/blocking_wait.h"
@@ -20,7 +20,7 @@
 #include "kvcore/node/access/access_keeper.h"
 #include "kvcore/node/node.h"
 #include "kvcore/proto/storage.pb.h"
-#include "kvcore/replication/merge/branch_view.h"
+#include "kvcore/replication/branches/branch_view.h"
 #include "kvcore/versioning/merge.h"
 
 namespace kvfs::tools {

@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "kvcore/client/api/client.h"
+#include "kvcore/api/client.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/node/store/opened_store.h"
 #include "tools/common/os/secrets.h"

@@ -4,12 +4,12 @@
 
 #include <utility>
 
-#include "fs/meta/model/conflict_items.h"
-#include "fs/meta/model/item_pages.h"
-#include "fs/meta/model/keys.h"
-#include "fs/meta/model/names.h"
-#include "fs/meta/namespace/hidden_names.h"
-#include "fs/meta/namespace/moved_directories.h"
+#include "fs/model/conflict_items.h"
+#include "fs/model/item_pages.h"
+#include "fs/model/keys.h"
+#include "fs/model/names.h"
+#include "fs/names/hidden_names.h"
+#include "fs/names/moved_directories.h"
 #include "kvcore/env/posix/blocking_wait.h"
 
 namespace kvfs::tools {

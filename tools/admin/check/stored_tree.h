@@ -8,8 +8,8 @@
 #include <optional>
 #include <vector>
 
-#include "fs/meta/model/conflict.h"
-#include "fs/vfs/file/content_reader.h"
+#include "fs/files/content_reader.h"
+#include "fs/model/conflict.h"
 #include "tools/admin/check/offline_store.h"
 #include "tools/backup/backup.pb.h"
 

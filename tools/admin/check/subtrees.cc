@@ -5,9 +5,9 @@
 #include <cstring>
 #include <utility>
 
-#include "fs/meta/namespace/namespace.h"
-#include "fs/meta/namespace/paths.h"
-#include "fs/meta/namespace/realms.h"
+#include "fs/names/namespace.h"
+#include "fs/names/paths.h"
+#include "fs/names/realms.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/cluster/cluster_store.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "kvcore/base/status.h"
-#include "kvcore/client/api/types.h"
+#include "kvcore/api/types.h"
 #include "kvcore/proto/admin.pb.h"
 #include "tools/admin/connect/admin_flags.h"
 #include "tools/cluster/cluster_store.h"

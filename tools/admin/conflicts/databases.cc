@@ -8,8 +8,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "fs/meta/model/sqlite_format.h"
-#include "fs/vfs/util/program_files.h"
+#include "fs/model/sqlite_format.h"
+#include "fs/programs/program_files.h"
 #include "tools/common/os/holders.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "fs/vfs/util/program_files.h"
+#include "fs/programs/program_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/text_input.h"
 

@@ -4,7 +4,7 @@
 #include <sstream>
 #include <utility>
 
-#include "fs/vfs/util/program_files.h"
+#include "fs/programs/program_files.h"
 
 namespace kvfs::tools {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "fs/meta/model/conflict.h"
+#include "fs/model/conflict.h"
 
 namespace kvfs::tools {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <map>
 
-#include "fs/meta/model/program_names.h"
+#include "fs/model/program_names.h"
 #include "kvcore/versioning/hybrid_clock.h"
 #include "tools/common/cli/time_input.h"
 #include "tools/common/os/process.h"

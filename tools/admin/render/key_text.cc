@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "fs/meta/model/keys.h"
+#include "fs/model/keys.h"
 
 namespace kvfs::tools {
 namespace {

@@ -1,7 +1,7 @@
 // What the walk over the filesystem found, in the words of the admin schema.
 #pragma once
 
-#include "fs/meta/fsck/fsck.h"
+#include "fs/fsck/fsck.h"
 #include "kvcore/proto/admin.pb.h"
 
 namespace kvfs::tools {

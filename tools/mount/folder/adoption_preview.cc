@@ -9,10 +9,10 @@
 #include <map>
 #include <set>
 
-#include "fs/chunk/tree_change.h"
-#include "fs/chunk/zeros.h"
-#include "fs/meta/model/conflict.h"
-#include "fs/meta/model/groups.h"
+#include "fs/content/tree_change.h"
+#include "fs/content/zeros.h"
+#include "fs/model/conflict.h"
+#include "fs/model/groups.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "tools/common/cli/printable.h"

@@ -17,7 +17,7 @@
 #include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/import/import_command.h"
-#include "tools/mount/options/folder_mark.h"
+#include "tools/mount_daemon/options/folder_mark.h"
 
 namespace kvfs::tools {
 

@@ -7,7 +7,7 @@
 #include "kvcore/base/status.h"
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/import/tree_import.h"
-#include "tools/mount/options/mount_checks.h"
+#include "tools/mount_daemon/options/mount_checks.h"
 
 namespace kvfs::tools {
 

@@ -7,9 +7,9 @@
 #include <map>
 #include <set>
 
-#include "fs/meta/model/keys.h"
-#include "fs/meta/model/names.h"
-#include "fs/vfs/core/vfs.h"
+#include "fs/model/keys.h"
+#include "fs/model/names.h"
+#include "fs/mount/vfs.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "tools/admin/check/stored_tree.h"
 #include "tools/common/os/paths.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 #include "kvcore/node/node.h"
 
 namespace kvfs::tools {

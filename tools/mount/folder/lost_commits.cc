@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "fs/meta/model/keys.h"
+#include "fs/model/keys.h"
 
 namespace kvfs::tools {
 

@@ -10,7 +10,7 @@
 #include <set>
 #include <vector>
 
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 #include "kvcore/base/bytes.h"
 
 namespace kvfs::tools {

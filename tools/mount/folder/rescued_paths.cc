@@ -2,9 +2,9 @@
 
 #include <climits>
 
-#include "fs/meta/derive/facts.pb.h"
-#include "fs/meta/model/keys.h"
-#include "fs/meta/model/records.pb.h"
+#include "fs/model/keys.h"
+#include "fs/model/records.pb.h"
+#include "fs/tree/facts.pb.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/versioning/version.h"
 #include "tools/mount/folder/lost_commits.h"

@@ -6,7 +6,7 @@
 #include <set>
 #include <string>
 
-#include "fs/meta/model/types.h"
+#include "fs/model/types.h"
 #include "kvcore/base/bytes.h"
 #include "kvcore/journal/log/record.h"
 

@@ -9,7 +9,7 @@
 #include "tools/common/os/paths.h"
 #include "tools/import/import_command.h"
 #include "tools/mount/folder/folder_swap.h"
-#include "tools/mount/options/store_places.h"
+#include "tools/mount_daemon/options/store_places.h"
 
 namespace kvfs::tools {
 

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "tools/mount/options/folder_mark.h"
-#include "tools/mount/options/mount_checks.h"
+#include "tools/mount_daemon/options/folder_mark.h"
+#include "tools/mount_daemon/options/mount_checks.h"
 
 namespace kvfs::tools {
 

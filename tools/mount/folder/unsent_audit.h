@@ -7,7 +7,7 @@
 #include <set>
 #include <vector>
 
-#include "fs/meta/derive/facts.pb.h"
+#include "fs/tree/facts.pb.h"
 #include "kvcore/journal/log/record.h"
 #include "tools/mount/folder/damaged_log.h"
 #include "tools/mount/folder/lost_commits.h"

@@ -7,8 +7,8 @@
 #include <chrono>
 #include <ctime>
 
-#include "fs/meta/model/own_names.h"
-#include "fs/vfs/local/staged_name.h"
+#include "fs/model/own_names.h"
+#include "fs/local/staged_name.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/check/export_tree.h"
 #include "tools/admin/commands/common/standard_error.h"

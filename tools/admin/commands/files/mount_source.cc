@@ -8,9 +8,9 @@
 #include <ctime>
 #include <utility>
 
-#include "fs/meta/model/groups.h"
-#include "fs/meta/model/types.h"
-#include "fs/vfs/local/local_numbers.h"
+#include "fs/local/local_numbers.h"
+#include "fs/model/groups.h"
+#include "fs/model/types.h"
 #include "tools/admin/commands/files/copy_commands.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"

@@ -12,8 +12,8 @@
 #include <tuple>
 #include <vector>
 
-#include "fs/vfs/tree/trash_hour.h"
-#include "fs/vfs/tree/trash_version.h"
+#include "fs/subtrees/trash_hour.h"
+#include "fs/subtrees/trash_version.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/commands/common/standard_error.h"
 #include "tools/admin/connect/ask.h"

@@ -1,0 +1,89 @@
+#include "fs/history/restore/databases_in_use.h"
+
+#include "fs/model/posix.h"
+#include "fs/model/sqlite_format.h"
+
+namespace kvfs::fs::history {
+namespace {
+
+// LevelDB and RocksDB hold it for as long as they have their directory open.
+constexpr ByteView kDirectoryLockName = "LOCK";
+
+struct Candidate {
+  Bytes path;
+  std::optional<InodeRef> ref{};  // if it is known
+  bool is_database = false;       // false: only if its content says so
+};
+using Candidates = std::map<std::pair<Ino, Bytes>, Candidate>;  // by directory and name
+
+// Adds the file, and those beside it that a program which uses it would have open.
+void AddCandidates(const RewindStep& step, Candidates* candidates) {
+  const size_t slash = step.path.rfind('/') + 1;
+  const Bytes name = step.path.substr(slash);
+  const auto add = [&](const Bytes& other) -> Candidate& {
+    Candidate& candidate = (*candidates)[{step.directory, other}];
+    candidate.path = step.path.substr(0, slash) + other;
+    return candidate;
+  };
+  add(name).ref = step.displaced->ref;
+  add(Bytes(kDirectoryLockName)).is_database = true;
+  if (const auto companion = sqlite::ParseCompanion(name)) {
+    add(companion->database).is_database = true;
+  }
+  for (const Bytes& lock : NamesBeside(name, FileRole::kLmdbLock)) {
+    add(lock).is_database = true;
+  }
+}
+
+Task<FsResult<bool>> IsSqliteDatabase(const Parts* parts, InodeRef ref) {
+  KVFS_CO_ASSIGN_OR_RETURN(LoadedInode inode, co_await LoadInode(parts->client, ref));
+  const PastFile file{.origin = ref, .source = std::move(inode)};
+  Restorer reader(parts, parts->client, false);
+  const FsResult<Bytes> head = co_await reader.Read(&file, 0, sqlite::kMagicBytes);
+  co_return file.source.record.has_family() || (head.ok() && sqlite::IsDatabase(*head));
+}
+
+}  // namespace
+
+Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, RewindRequest request,
+                                                       const Past* past, std::set<Bytes>* changed) {
+  Candidates candidates;
+  request.is_dry_run = true;
+  request.report = [&](const RewindStep& step) {
+    if (step.kind == RewindStep::Kind::kRestored || step.kind == RewindStep::Kind::kRemoved) {
+      Bytes above = step.path.substr(0, step.path.rfind('/'));
+      while (!above.empty() && changed->insert(above).second) {
+        above.resize(above.rfind('/'));
+      }
+    }
+    if (step.displaced != nullptr && S_ISREG(step.displaced->record.mode())) {
+      AddCandidates(step, &candidates);
+    }
+  };
+  Rewinder rewinder(parts, &request, past);
+  const Errno planned = co_await rewinder.Run();
+  KVFS_CO_RETURN_IF_ERROR(planned);
+  for (auto& [place, file] : candidates) {
+    if (!file.ref.has_value()) {
+      KVFS_CO_ASSIGN_OR_RETURN(const auto found, co_await FindPresent(parts->client, parts->names,
+                                                                      place.first, place.second));
+      if (!found.has_value() || !S_ISREG(found->record.mode())) {
+        continue;
+      }
+      file.ref = found->ref;
+    }
+    if (parts->is_open(file.ref->ino)) {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_sqlite, co_await IsSqliteDatabase(parts, *file.ref));
+      if (file.is_database || is_sqlite) {
+        co_return std::optional(FileInUse{file.path});
+      }
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const auto machine, co_await parts->locked_on(*file.ref));
+    if (machine.has_value()) {
+      co_return std::optional(FileInUse{file.path, machine});
+    }
+  }
+  co_return std::optional<FileInUse>();
+}
+
+}  // namespace kvfs::fs::history

@@ -1,0 +1,106 @@
+// Rewinder: compares a tree with what it was, and has the differences restored. It keeps no state
+// in the store, so a second run continues an interrupted one. Borrows its arguments. Used once.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include "fs/history/restore/restorer.h"
+
+namespace kvfs::fs::history {
+
+struct RewindStep {
+  enum class Kind : uint8_t { kRestored, kRemoved, kUnchanged, kFailed };
+  Kind kind = Kind::kUnchanged;
+  Bytes path;
+  const PastFile* version = nullptr;  // if it is restored
+  Errno error{};  // as of PastTree; EEXIST: another file is in the way of a copy
+  const LoadedInode* displaced = nullptr;  // if it is replaced or removed
+  Ino directory = 0;                       // in which that was
+};
+
+struct RewindRequest {
+  Bytes path;
+  int64_t at = 0;
+  uint64_t node = 0;          // whose history it is; 0: this machine's
+  bool before_merge = false;  // go on from `at` to the last state before another machine's change
+  // A directory for the file, or for what was in the directory. Nothing there is replaced.
+  std::optional<Bytes> to{};
+  // Of the entries directly in `path`, it removes none, and leaves the directories as they are.
+  bool only_brings_back = false;
+  bool is_dry_run = false;
+  Credentials reader{};
+  std::function<void(const RewindStep&)> report{};
+  const std::atomic<bool>* is_cancelled = nullptr;
+};
+
+class Rewinder {
+ public:
+  Rewinder(const Parts* parts, const RewindRequest* request, const Past* past)
+      : parts_(parts),
+        request_(*request),
+        source_(*past),
+        past_(*past, request->reader),
+        restorer_(parts, past->client, !request->to.has_value()) {}
+
+  // Reports errors of single files as steps. Fails with ENOENT if the path did not exist at that
+  // time, with ENOTDIR if a file is where a parent belongs, and with EINTR if it is cancelled.
+  Task<Errno> Run();
+  // The path, or the topmost directory above it that Run() has made.
+  const Bytes& changed_path() const { return changed_path_; }
+
+ private:
+  // A directory that is written to. In a dry run it may not exist.
+  struct Target {
+    std::optional<LoadedInode> inode{};
+    Bytes path{};
+    bool is_new = false;
+  };
+  // A name in a Target: what it is to lead to, and what it leads to.
+  struct Slot {
+    Bytes name{};
+    std::optional<PastFile> past{};
+    std::optional<LoadedInode> present{};
+  };
+
+  // Returns the directory at `path`. A missing one at depth i is made like `models[i]`, or the
+  // last.
+  Task<FsResult<Target>> OpenPath(std::vector<Bytes> path, const std::vector<PastFile>* models);
+  // Whether a path that did not exist then is to be removed, which undoes its restoration.
+  Task<FsResult<bool>> WasRemoved(Ino directory, Bytes name);
+  // Gives the directories below `past` that have only been moved within the tree their names back.
+  Task<Errno> MoveBack(const PastFile* past, const Target* target);
+  Task<FsResult<bool>> IsBelow(const LoadedInode* directory, Ino ancestor);
+  // Returns the slot's directory, which it makes if there is none.
+  Task<FsResult<Target>> Enter(const Target* parent, const Slot* slot);
+  // In these, a null `past` stands for a directory that did not exist.
+  Task<Errno> RewindDirectory(const PastFile* past, const Target* target);
+  Task<FsResult<Slot>> ReadSlot(const PastFile* past, const Target* target, Bytes name);
+  Task<Errno> RewindFamily(const PastFile* past, const Target* target, Slot slot,
+                           std::set<Bytes>* names);
+  Task<Errno> RewindSlot(const Target* target, Slot slot, bool is_forced);
+  Task<Errno> RewindAttributes(const PastFile* past, const Target* target);
+  // Whether it is a directory in which nothing has changed since. REQUIRES: it has a past.
+  bool IsUntouched(const Slot& slot) const;
+  Task<FsResult<bool>> IsUnchanged(const Slot* slot);
+  Task<Errno> Remove(const Target* target, const Slot* slot);
+  void Report(RewindStep::Kind kind, const Bytes& path, const PastFile* version = nullptr);
+  void Report(RewindStep::Kind kind, const Target& target, const Slot& slot);
+  // Reports an error of one path. Returns it if the rewind cannot go on.
+  Errno Tolerate(Errno error, const Bytes& path) const;
+
+  const Parts* const parts_;
+  const RewindRequest& request_;
+  const Past& source_;
+  PastTree past_;
+  Restorer restorer_;
+  std::vector<Ino> ancestors_;  // the past directories that are being read
+  Bytes changed_path_ = request_.path;
+  Ino top_ = 0;  // the present directory that is rewound
+  // In a dry run, where MoveBack() would have put which directory, or taken one away.
+  std::map<std::pair<Ino, Bytes>, std::optional<LoadedInode>> pretended_;
+};
+
+}  // namespace kvfs::fs::history

@@ -1,0 +1,25 @@
+// What another machine's commit means to a program that watches files. Pure.
+#pragma once
+
+#include <vector>
+#include "fs/model/entry_name.h"
+#include "kvcore/api/types.h"
+
+namespace kvfs::fs {
+
+struct FileEvent {
+  enum class Kind : uint8_t { kCreate, kDelete, kMove, kWrite, kAttributes };
+  Kind kind = Kind::kAttributes;
+  EntryName entry{};  // empty for a change to a file with several links
+  EntryName to{};     // of a move
+  InodeRef inode{};   // empty for a deletion
+  bool is_directory = false;
+  bool is_new = false;  // a directory that the commit has made
+  Ino displaced = 0;    // what the kernel had under the name that is deleted or replaced
+};
+
+// Returns the event that asks a watcher to look at the whole directory.
+FileEvent DirectoryEvent(Ino directory);
+std::vector<FileEvent> EventsOf(const std::vector<client::Change>& commit);
+
+}  // namespace kvfs::fs

@@ -1,1 +1,0 @@
-kvfs_module(kvfs_antientropy DEPS kvfs_replication TEST_DEPS kvfs_env_sim kvfs_testing)

@@ -1,0 +1,1 @@
+kvfs_module(kvfs_api DEPS kvfs_model)
