@@ -4,8 +4,8 @@
 The folders and their order are read from the CMakeLists.txt files: add_subdirectory,
 and FOLDERS of kvfs_module. A file may include its own folder and those listed before
 it, and nothing else of the project. A folder's own files come after its sub-folders.
-A unit test may include all of its module. Further rules are the tables below. Prints one line per violation
-and exits with 1 if there is any.
+A unit test may include all of its module. Further rules are the tables below. Prints
+one line per violation and exits with 1 if there is any.
 
     check_layers.py [ROOT]          check the tree
     check_layers.py --self-test     check that each rule catches what it forbids
@@ -25,18 +25,40 @@ STRANGERS = [
 FORBIDDEN = [
     ("kvcore/model", ("kvcore/engine/", "kvcore/membership/"), ()),
     ("kvcore/replication", ("kvcore/engine/", "kvcore/membership/"), ()),
-    ("kvcore/antientropy", ("kvcore/engine/", "kvcore/membership/"), ()),
-    ("fs", ("kvcore/",), ("kvcore/base/", "kvcore/env/", "kvcore/client/", "kvcore/node/")),
+    ("kvcore/chunks", ("kvcore/engine/", "kvcore/membership/"), ()),
+    ("fs", ("kvcore/",), ("kvcore/base/", "kvcore/env/", "kvcore/api/", "kvcore/chunks/client/",
+                          "kvcore/client/", "kvcore/node/")),
 ]
 # (who, what it may include all the same): moments run inside the node, in the batches of its store.
-PLUGGED_IN = [("fs/meta/moments/", "kvcore/model/")]
+PLUGGED_IN = [("fs/history/moments/", "kvcore/model/")]
 # (who, what it must not include, the files that may): local-first machines and quorum replication
 # meet only at journal::Trunk, and in the readers of stores that are not converted yet.
 QUORUM_CODE = ("kvcore/client/cluster_client.h", "kvcore/replication/coordinator/",
+               "kvcore/replication/store/", "kvcore/replication/branches/",
                "kvcore/replication/merge/", "kvcore/replication/primary/", "kvcore/replication/replica/")
 GATES = [
     ("kvcore/journal", QUORUM_CODE, ("kvcore/journal/sync/trunk.", "kvcore/journal/convert/old_")),
 ]
+# What only without_quorum=continue needs. A reader can skip these folders, because only the
+# files below, named without their extension, include them.
+BRANCH_CODE = ("kvcore/replication/branches", "kvcore/replication/merge", "fs/resolver")
+USES_BRANCH_CODE = {
+    "fs/files/conflict_content",
+    "fs/files/file_manager",
+    "fs/fsck/fsck_numbers",
+    "fs/mount/vfs_impl",
+    "fs/subtrees/inode_cloner",
+    "fs/subtrees/trash",
+    "fs/subtrees/tree_cloner",
+    "kvcore/node/cluster_node",
+    "kvcore/replication/coordinator/coordinator",
+    "kvcore/replication/replica/home",
+    "kvcore/replication/replica/replica",
+    "kvcore/replication/replica/state_transfer",
+    "kvcore/replication/service/service",
+    "tools/admin/check/offline_store",
+    "tools/mount_daemon/admin/filesystem_admin",
+}
 # The composition roots: the only ones that choose between the real world and the simulated one.
 USES_POSIX_ENV = ("kvcore/env/posix", "transport", "fs/fuse", "tools", "tests")
 USES_SIM_ENV = ("kvcore/env/sim", "tests")
@@ -54,11 +76,11 @@ THIRD_PARTY = [
 # (file, header, why it is right there).
 EXCEPTIONS = {
     # The names of modes and flags; no calls.
-    ("fs/meta/model/posix.h", "fcntl.h"),
-    ("fs/meta/model/posix.h", "unistd.h"),
-    ("fs/meta/model/posix.h", "linux/falloc.h"),
-    ("fs/meta/model/posix.h", "sys/stat.h"),
-    ("fs/meta/model/posix.h", "sys/xattr.h"),
+    ("fs/model/posix.h", "fcntl.h"),
+    ("fs/model/posix.h", "unistd.h"),
+    ("fs/model/posix.h", "linux/falloc.h"),
+    ("fs/model/posix.h", "sys/stat.h"),
+    ("fs/model/posix.h", "sys/xattr.h"),
     # A generator that is seeded by whoever makes the core: the same seed does the same.
     ("kvcore/membership/membership.h", "random"),
     # Closing a store waits for its running tasks; in the simulator none runs beside it.
@@ -75,7 +97,7 @@ EXCEPTIONS = {
 TREES = ("kvcore", "fs", "transport", "tools", "tests")
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 SUBDIRECTORY = re.compile(r"^\s*add_subdirectory\(\s*([^\s)]+)", re.MULTILINE)
-FOLDERS = re.compile(r"\bFOLDERS((?:\s+[a-z_/]+)+)")
+MODULE = re.compile(r"\bkvfs_module\((\w+)[^)]*?\bFOLDERS((?:\s+[a-z_/]+)+)")
 
 
 def within(path, folders):
@@ -89,9 +111,12 @@ def read_order(root, folder=""):
     order = {}
     for child in SUBDIRECTORY.findall(text):
         order.update(read_order(root, posixpath.join(folder, child)))
-    for names in FOLDERS.findall(text):
-        order.update({f"{folder}/{name}": folder for name in names.split()})
-    if folder:
+    modules = MODULE.findall(text)
+    # A folder with several modules has no sources of its own: each module would compile them.
+    is_shared = len(modules) > 1
+    for target, names in modules:
+        order.update({f"{folder}/{name}": target if is_shared else folder for name in names.split()})
+    if folder and not is_shared:
         order[folder] = folder
     return order
 
@@ -162,6 +187,9 @@ def check_file(root, path, order, report):
             if within(own, (who,)) and not within(name, (who,)) and not is_test:
                 if name.startswith(what) and not name.startswith(but or ("\0",)):
                     say(f"{who} does not see it")
+        if within(name, BRANCH_CODE) and not within(own, BRANCH_CODE) and not is_test:
+            if posixpath.splitext(path)[0] not in USES_BRANCH_CODE:
+                say("only without_quorum=continue needs it")
         for who, what, gates in GATES:
             if within(own, (who,)) and name.startswith(what) and not is_test and not path.startswith(gates):
                 say(f"{who} reaches it only through {gates[0]}h")
@@ -180,14 +208,14 @@ def check_tree(root):
 
 SELF_TEST_ORDER = ["kvcore/base", "kvcore/env", "kvcore/env/posix", "kvcore/env/sim",
                    "kvcore/engine", "kvcore/versioning", "kvcore/membership",
-                   "kvcore/replication", "kvcore/antientropy", "kvcore/client", "kvcore/journal",
-                   "transport",
-                   "fs/meta", "fs/fuse", "tools", "tests"]
+                   "kvcore/replication", "kvcore/chunks", "kvcore/client", "kvcore/journal",
+                   "transport", "fs", "fs/fuse", "tools", "tests"]
 SELF_TEST_BUILD_FILES = {
-    "kvcore/replication": "kvfs_module(kvfs_replication FOLDERS replica)\n",
+    "kvcore/replication": "kvfs_module(kvfs_replication FOLDERS store branches replica merge)\n",
     "kvcore/journal": "kvfs_module(kvfs_journal FOLDERS sync)\n",
     "kvcore/engine": "kvfs_module(kvfs_engine\n  FOLDERS util db\n  DEPS kvfs_env)\n",
-    "fs/meta": "kvfs_module(kvfs_fs_meta FOLDERS model)\n",
+    "fs": "kvfs_module(kvfs_fs_meta FOLDERS model names resolver tree)\n"
+          "kvfs_module(kvfs_fs_vfs HOT_TESTS FOLDERS files mount)\n",
     "tools": "add_subdirectory(common)\nadd_subdirectory(admin)\n",
     "tools/common": "kvfs_module(kvfs_tools_common FOLDERS os cli)\n",
 }
@@ -202,12 +230,12 @@ SELF_TEST = [
     ("kvcore/replication/x.cc", '"kvcore/engine/a.h"', False),
     ("kvcore/replication/x_test.cc", '"kvcore/engine/a.h"', True),
     ("kvcore/replication/x.cc", '"kvcore/versioning/a.h"', True),
-    ("kvcore/antientropy/x.cc", '"kvcore/membership/a.h"', False),
-    ("kvcore/antientropy/x.cc", '"kvcore/replication/a.h"', True),
+    ("kvcore/chunks/x.cc", '"kvcore/membership/a.h"', False),
+    ("kvcore/chunks/x.cc", '"kvcore/replication/a.h"', True),
     ("kvcore/journal/sync/x.cc", '"kvcore/replication/replica/a.h"', False),
     ("kvcore/journal/sync/trunk.cc", '"kvcore/replication/replica/a.h"', True),
-    ("fs/meta/x.cc", '"kvcore/engine/a.h"', False),
-    ("fs/meta/x.cc", '"kvcore/client/a.h"', True),
+    ("fs/names/x.cc", '"kvcore/engine/a.h"', False),
+    ("fs/names/x.cc", '"kvcore/client/a.h"', True),
     ("kvcore/engine/x.cc", '"kvcore/env/posix/a.h"', False),
     ("kvcore/engine/x_test.cc", '"kvcore/env/posix/a.h"', True),
     ("kvcore/engine/x_test.cc", '"kvcore/env/sim/a.h"', True),
@@ -221,9 +249,9 @@ SELF_TEST = [
     ("kvcore/engine/x.cc", "<sys/stat.h>", False),
     ("kvcore/engine/x_test.cc", "<thread>", True),
     ("kvcore/env/posix/x.cc", "<thread>", True),
-    ("fs/meta/x.cc", "<unistd.h>", False),
-    ("fs/meta/model/posix.h", "<unistd.h>", True),
-    ("fs/meta/x_test.cc", "<fuse_lowlevel.h>", False),
+    ("fs/names/x.cc", "<unistd.h>", False),
+    ("fs/model/posix.h", "<unistd.h>", True),
+    ("fs/names/x_test.cc", "<fuse_lowlevel.h>", False),
     ("fs/fuse/x.cc", "<fuse3/fuse_lowlevel.h>", True),
     ("kvcore/client/x.cc", "<zmq.h>", False),
     ("transport/x.cc", "<zmq.h>", True),
@@ -240,6 +268,17 @@ SELF_TEST = [
     ("tools/common/cli/x.cc", '"tools/admin/a.h"', False),
     ("tools/common/cli/x_test.cc", '"tools/admin/a.h"', False),
     ("tools/x.cc", '"tools/admin/a.h"', True),
+    ("fs/x.cc", "<vector>", False),
+    ("fs/names/x_test.cc", '"fs/tree/a.h"', True),
+    ("fs/names/x_test.cc", '"fs/files/a.h"', False),
+    ("fs/names/x.cc", '"kvcore/chunks/a.h"', False),
+    ("kvcore/journal/sync/x.cc", '"kvcore/replication/store/a.h"', False),
+    ("fs/tree/x.cc", '"fs/resolver/a.h"', False),
+    ("fs/tree/x_test.cc", '"fs/resolver/a.h"', True),
+    ("kvcore/replication/replica/x.cc", '"kvcore/replication/branches/a.h"', False),
+    ("kvcore/replication/replica/home.cc", '"kvcore/replication/branches/a.h"', True),
+    ("kvcore/replication/merge/x.cc", '"kvcore/replication/branches/a.h"', True),
+    ("kvcore/client/x.cc", '"kvcore/replication/merge/a.h"', False),
 ]
 
 
