@@ -215,8 +215,9 @@ client::HybridTime ContentTime(const pb::Inode& record) {
   return record.has_edition() ? record.edition().time() : record.mtime().set_at();
 }
 
-std::pair<bool, client::HybridTime> RankOf(const pb::Inode& record) {
-  return {record.size() > 0 || !S_ISREG(record.mode()), ContentTime(record)};
+SaveRank RankOf(const pb::Inode& record) {
+  return {.has_bytes = record.size() > 0 || !S_ISREG(record.mode()),
+          .saved_at = ContentTime(record)};
 }
 
 bool HaveSameCompanions(const pb::Inode& a, const pb::Inode& b) {

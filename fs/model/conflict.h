@@ -7,6 +7,7 @@
 // time of its commit, dot); never the one with the latest mtime.
 #pragma once
 
+#include <compare>
 #include <optional>
 #include <vector>
 
@@ -77,7 +78,13 @@ struct MergedInode {
 // When the content last changed: the hybrid time of the write, or that of its pb::Edition.
 client::HybridTime ContentTime(const pb::Inode& record);
 // An empty file ranks below all others, and those by their ContentTime.
-std::pair<bool, client::HybridTime> RankOf(const pb::Inode& record);
+struct SaveRank {
+  bool has_bytes = false;           // An empty save never displaces content.
+  client::HybridTime saved_at = 0;  // The latest save wins.
+
+  auto operator<=>(const SaveRank&) const = default;
+};
+SaveRank RankOf(const pb::Inode& record);
 // Whether two versions of a database are accompanied by the same WAL or journal, or by none.
 bool HaveSameCompanions(const pb::Inode& a, const pb::Inode& b);
 // Gives `to` the content of `from`, with its size and history.

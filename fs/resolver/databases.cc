@@ -274,7 +274,7 @@ class CompanionPlacer {
         return Fail(kPostponed);
       }
       const pb::Inode& record = other->record;
-      if (record.nlink() == 0 || (!RankOf(record).first && record.has_sole_link())) {
+      if (record.nlink() == 0 || (!RankOf(record).has_bytes && record.has_sole_link())) {
         KVFS_RETURN_IF_ERROR(Evict(other, name, draft_));
         continue;
       }

@@ -83,8 +83,12 @@ Task<FsResult<std::optional<KeptAncestor>>> FindKeptAncestor(client::Client* cli
       KVFS_CO_ASSIGN_OR_RETURN(const std::vector<client::Item> items, co_await pages.Next());
       for (const client::Item& item : items) {
         ByteView rest = ByteView(item.ck).substr(prefix.size());
-        if (Revision revision = 0; GetBigEndian64(&rest, &revision) && revision >= best_revision &&
-                                   (revision == *common || AllDescendFrom(versions, revision))) {
+        Revision revision = 0;
+        if (!GetBigEndian64(&rest, &revision) || revision < best_revision) {
+          continue;
+        }
+        // An earlier revision may be of another line of descent.
+        if (revision == *common || AllDescendFrom(versions, revision)) {
           if (std::optional<KeptAncestor> kept = ToKept(file, revision, item)) {
             best = std::move(kept);
             best_revision = revision;

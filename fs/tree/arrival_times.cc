@@ -41,6 +41,7 @@ pb::DirectoryTimes TimesToShow(const ShownTimes& before, const ShownTimes& deriv
                                bool entries_differ, std::optional<TimeSpec> arrival) {
   const bool has_later_change = derived.times.mtime().set_at() > before.times.mtime().set_at();
   ShownTimes after = derived;
+  // The item may hold the time of an earlier arrival, which no fact has, and must not go back.
   if (!has_later_change) {
     after.times = before.times;
   }

@@ -107,6 +107,8 @@ Task<FsResult<bool>> RunCleanupJobs(client::Client* client,
     for (size_t count = 0; job != jobs->end() && count < kCleanupsPerCommit; ++job) {
       const auto kind = static_cast<keys::WorkKind>(job->key.kind);
       const std::optional<InodeRef> ref = keys::ParseWorkId(job->key.id);
+      // Until the job's record is settled, a concurrent change may arrive that needs what it erases
+      // (rule 8 of doc/design/local-first.md).
       if (job->visits != replication::Visits::kComplete || !ref.has_value()) {
         continue;
       }
@@ -129,6 +131,7 @@ Task<FsResult<bool>> RunCleanupJobs(client::Client* client,
       } else {
         continue;
       }
+      // After a full page there may be more, so the job stays.
       if (erased < kCleanupPageItems) {
         changes.EraseWork(ref->home, job->key);
       }

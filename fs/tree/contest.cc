@@ -156,9 +156,9 @@ class Referee {
     } else if (arena_.is_in_trash) {             // versions are numbered as they were deleted
       rank.age = record(i).btime().set_at();
     } else {
-      const auto [has_bytes, saved_at] = RankOf(record(i));
-      rank.is_empty = !has_bytes;
-      rank.age = ~saved_at;
+      const SaveRank save = RankOf(record(i));
+      rank.is_empty = !save.has_bytes;
+      rank.age = ~save.saved_at;
     }
     return rank;
   }
@@ -355,9 +355,8 @@ class Referee {
       if (database == decided_.end()) {
         continue;
       }
-      const bool has_versions = std::ranges::count_if(database->second, [this](size_t i) {
-                                  return record(i).has_family();
-                                }) > 1;
+      const auto is_database = [this](size_t i) { return record(i).has_family(); };
+      const bool has_versions = std::ranges::count_if(database->second, is_database) > 1;
       for (const size_t i : kept) {
         if (is_memory(i) && (kept.size() > 1 || claim(i).kind() == pb::Claim::REVIVED ||
                              (has_versions && !claim(i).is_pinned()))) {

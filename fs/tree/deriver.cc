@@ -596,10 +596,12 @@ void Deriver::SetItem(const ItemName& name, std::optional<Bytes> value) {
     return;
   }
   for (const auto& [tally, sign] : {std::pair(before, -1), std::pair(after, 1)}) {
-    if (const Ino ino = tally.parent != 0 ? tally.parent : tally.project; ino != 0) {
+    // The entry of a directory counts for its parent, and a record for its quota.
+    const bool is_subdirectory = tally.parent != 0;
+    if (const Ino ino = is_subdirectory ? tally.parent : tally.project; ino != 0) {
       pb::InodeState& state = Outdate(Directory(ino))->state;
-      state.set_subdirectories(state.subdirectories() + (tally.parent != 0 ? sign : 0));
-      state.set_used_files(state.used_files() + (tally.parent != 0 ? 0 : sign));
+      state.set_subdirectories(state.subdirectories() + (is_subdirectory ? sign : 0));
+      state.set_used_files(state.used_files() + (is_subdirectory ? 0 : sign));
       state.set_used_bytes(state.used_bytes() + sign * tally.bytes);
     }
   }

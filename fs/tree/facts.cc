@@ -182,7 +182,9 @@ void ApplyChange(const pb::FactChange& change, const pb::Stamp& stamp, Facts* pa
             (!change.only_removes() && is_old(stamp)));
   });
   if (!change.only_removes()) {
-    *(*part->Add() = written).mutable_stamp() = stamp;
+    pb::Fact* const added = part->Add();
+    *added = written;
+    *added->mutable_stamp() = stamp;
   }
   EraseStrayAnnotations(part);
   // By register, and the latest sibling first, so that the order of arrival leaves no trace.

@@ -67,6 +67,8 @@ Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client:
   KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
   derive::Deriver deriver(&workspace, name_key, slots_per_part_);
   client::Salvage salvage;
+  // A store from a backup may have renamed a file that the others have forgotten. Its facts are
+  // saved before the record takes them away, to be stated again.
   for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
     if (derive::ForgetsInodeInUse(inode, &workspace)) {
       AddSalvage(inode, &workspace, &deriver, &salvage);
@@ -228,6 +230,7 @@ Result<std::vector<client::ChunkDrop>> FilesystemRules::TopChunks(uint64_t ino, 
       derive::AddTopChunks(file.ref, content->record(), &chunks);
     }
   }
+  // The version from which concurrent contents have parted stays readable, for a three-way merge.
   const auto contents = derive::ValuesOf(file.own, pb::Fact::CONTENT);
   for (size_t i = 1; kept == Kept::kWithAncestor && is_alive && i < contents.size(); ++i) {
     const pb::Inode& latest = contents.front()->record();
@@ -271,6 +274,7 @@ std::vector<client::ChunkRef> FilesystemRules::FilesWithChunks(ByteView key, Byt
   for (const pb::Fact* content : contents) {
     if (HasChunks(content->record()) || !content->withheld().empty()) {
       files.push_back({.home = file->ref.home, .ino = file->ref.ino});
+      // It may show as a conflict copy, which has references of its own.
       if (contents.size() > 1 ||
           derive::FindAnnotation(file->own, pb::Fact::PIN, *content) != nullptr) {
         files.push_back(

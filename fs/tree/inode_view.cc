@@ -21,7 +21,8 @@ pb::Claim ClaimOf(pb::Claim::Kind kind, Ino ino, const pb::Fact& value, const pb
   claim.set_link(value.link());
   *claim.mutable_value() = value.stamp();
   claim.set_ino(ino);
-  pb::Place& wanted = *claim.mutable_place() = pin != nullptr ? pin->place() : place;
+  pb::Place& wanted = *claim.mutable_place();
+  wanted = pin != nullptr ? pin->place() : place;
   wanted.set_link_id(value.place().link_id());
   wanted.clear_former();
   if (!wanted.has_named_by()) {
@@ -101,6 +102,7 @@ class FileViewer {
       for (const pb::Fact* value : ValuesOf(part, pb::Fact::PLACE)) {
         const pb::Fact* const pin = FindAnnotation(part, pb::Fact::PIN, *value);
         pb::Claim claim = ClaimOf(pb::Claim::LINK, ino, *value, value->place(), pin);
+        // Each name needs a link id of its own, so only the latest place keeps the register's.
         claim.mutable_place()->set_link_id(
             std::exchange(is_latest, false) ? link : DerivedLinkId(ino, link, SeatId(claim)));
         view_.claims.push_back(std::move(claim));
@@ -208,10 +210,10 @@ class FileViewer {
     }
     // Stable, so that the order of the facts breaks a tie, which is the same on every machine.
     std::ranges::stable_sort(rivals, std::greater(), [this](const Content* one) {
-      const auto [has_bytes, saved_at] = RankOf(one->subject.record);
+      const SaveRank save = RankOf(one->subject.record);
       return ContentRank{.belongs_to_winner = BelongsToWinner(one->subject.record),
-                         .has_bytes = has_bytes,
-                         .saved_at = saved_at};
+                         .has_bytes = save.has_bytes,
+                         .saved_at = save.saved_at};
     });
     const Reduction reduction = Reduce(rivals.size(), [&](size_t heir, size_t version) {
       return Absorbs(rivals[heir]->subject, rivals[version]->subject);

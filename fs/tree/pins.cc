@@ -74,7 +74,11 @@ class Confiner {
       assert(best_ != Fix::kNone && "Propose() sets the kind with each correction");
       for (auto& [node, seat] : corrections_) {
         made_.insert(MadeFix{best_, node->facts.ref.ino, SeatId(seat.claim())});
-        (best_ == Fix::kBury ? BurySeat : PinSeat)(node, std::move(seat), draft_);
+        if (best_ == Fix::kBury) {
+          BurySeat(node, std::move(seat), draft_);
+        } else {
+          PinSeat(node, std::move(seat), draft_);
+        }
       }
     }
   }
@@ -102,7 +106,11 @@ class Confiner {
         if (node.facts.is_directory()) {
           CheckDirectory(&node, before, now);
         } else if (CauseOf(node, before.claim()) != nullptr) {
-          IsShown(before) ? CheckShown(&node, before, now) : CheckHidden(&node, before, now);
+          if (IsShown(before)) {
+            CheckShown(&node, before, now);
+          } else {
+            CheckHidden(&node, before, now);
+          }
         }
       }
       for (const auto& [id, now] : node.seats) {
@@ -116,6 +124,7 @@ class Confiner {
     }
   }
 
+  // A directory that the operation does not name must neither move nor vanish (rule 7).
   void CheckDirectory(Node* node, const pb::Seat& before, const pb::Seat* now) {
     if (!intent_.placed.contains(node->facts.ref.ino) &&
         (now == nullptr || now->claim().place().parent() != before.claim().place().parent() ||
@@ -169,6 +178,7 @@ class Confiner {
         (now == nullptr || !IsShown(*now) || intent_.revived.contains(node->facts.ref.ino))) {
       return;
     }
+    // A hidden file goes with the one that stood for it, or `rm f` would make another f appear.
     if (heir == 0 || intent_.named.contains(heir) || intent_.named.contains(before.claim().ino())) {
       Propose(Fix::kBury, node, before);
     } else {
@@ -218,6 +228,7 @@ class Confiner {
     }
   }
 
+  // A name that the operation gives must show as given, whatever else claims it.
   void CheckOwnName(const Intent::Name& name) {
     for (const auto& [id, now] : name.node->seats) {
       if (now.claim().kind() != pb::Claim::COPY && now.claim().link() == name.link &&

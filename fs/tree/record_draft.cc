@@ -85,6 +85,8 @@ void RecordDraft::PutAttributes(Node* node, const pb::Inode& record) {
       suppressed.push_back(xattr.key());
     }
   }
+  // The attributes have siblings after any two changes. This register has them only after two
+  // chmods, which is when the narrower mode must hold.
   if (shown.has_value() && shown->record.mode() != record.mode()) {
     pb::Fact mode = Register(pb::Fact::MODE);
     mode.mutable_record()->set_mode(record.mode());
@@ -111,6 +113,8 @@ void RecordDraft::Spare(Node* file, const VersionStamp& content, bool was_shown)
   Clear(file, pin);
 }
 
+// The contents stay as spare ones, because a concurrent rename or chmod may bring the file back
+// (rule 8 of doc/design/local-first.md). A concurrent write then wins without a copy.
 void RecordDraft::Kill(Node* file) {
   const InodeView& view = deriver_.ViewOf(file);
   const VersionStamp shown = view.self.has_value() ? view.self->stamp : VersionStamp();

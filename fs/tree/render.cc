@@ -139,6 +139,7 @@ void RenderSlot(const SipHashKey& key, const std::vector<Rival>& rivals, const V
                 Items* items) {
   for (size_t i = 0; i < rivals.size(); ++i) {
     const pb::Outcome& outcome = verdict.outcomes[i];
+    // A hidden file has no entry, and a union has only that of its head.
     if (outcome.name().empty() || outcome.heir() != 0) {
       continue;
     }
@@ -196,9 +197,12 @@ void RenderFile(const InodeFacts& facts, const InodeView& view, std::vector<cons
     } else if (IsShown(first)) {
       RenderXattrNotes(facts, *view.self, first.outcome(), items);
     }
-    if (names > 0 && first.claim().kind() == pb::Claim::REVIVED && !first.claim().is_pinned() &&
-        !first.outcome().has_origin() && !first.outcome().displaces() &&
-        first.claim().leader() == 0) {
+    const bool has_come_back =
+        names > 0 && first.claim().kind() == pb::Claim::REVIVED && !first.claim().is_pinned();
+    // A contest for the name has a note of its own, and a companion is listed with its database.
+    const bool is_listed =
+        first.outcome().has_origin() || first.outcome().displaces() || first.claim().leader() != 0;
+    if (has_come_back && !is_listed) {
       pb::Fact mark;
       *mark.mutable_stamp() = first.claim().value();
       RenderNoteOn(pb::ConflictNote::EDIT_AND_DELETE, {&mark}, *view.self, first.outcome(), items);
@@ -225,6 +229,8 @@ void RenderDirectory(const DirectoryParts& parts, Items* items) {
   if (!view.self.has_value()) {
     return;
   }
+  // A directory that has joined a union only points to it. One without a seat was removed, and
+  // leaves a tombstone until it is forgotten.
   if (parts.members.empty() && parts.seat != nullptr) {
     if (const Ino heir = parts.seat->outcome().heir(); heir != 0) {
       (*items)[ItemOf(ino, keys::Heir(heir))] = Bytes();

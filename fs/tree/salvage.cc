@@ -18,7 +18,9 @@ bool WasForgotten(const InodeFacts& inode) {
 }
 
 pb::Fact* AddFact(pb::Fact name, pb::FactChanges::OfInode* inode) {
-  return &(*inode->add_changes()->mutable_fact() = std::move(name));
+  pb::Fact* const added = inode->add_changes()->mutable_fact();
+  *added = std::move(name);
+  return added;
 }
 
 void AddContent(const Subject& file, pb::FactChanges::OfInode* inode) {
@@ -44,6 +46,7 @@ void AddPlace(const pb::Place& shown, pb::FactChanges::OfInode* inode) {
 pb::FactChanges SalvageOf(Node* node, Workspace* workspace, Deriver* deriver) {
   pb::FactChanges salvage;
   std::set<Ino> seen{kRootIno, kLostAndFoundIno};
+  // The directories above it may be forgotten too, so it saves the whole path.
   while (seen.insert(node->facts.ref.ino).second && !node->seats.empty()) {
     const std::optional<Subject>& shown = deriver->ViewOf(node).self;
     if (!shown.has_value() || WasForgotten(node->facts)) {  // then it has a salvage already

@@ -81,6 +81,7 @@ std::optional<Subject> JoinAttributes(const InodeFacts& inode,
     record.clear_mtime();
     for (const pb::Fact* sibling : siblings) {
       owners_differ |= JoinSibling(sibling->record(), &record);
+      // The file must not show the mtime of a content that has lost.
       if (!std::ranges::contains(outvoted, sibling->record().mtime().set_at())) {
         JoinTime(record.mutable_mtime(), sibling->record().mtime());
       }

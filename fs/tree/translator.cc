@@ -85,7 +85,11 @@ class Translator {
     PinUndoneDirectories();
     for (auto& [ino, operation] : operations_) {
       Node* const node = workspace_->Get(operation.ref);
-      node->facts.is_directory() ? WriteDirectory(node, &operation) : WriteFile(node, &operation);
+      if (node->facts.is_directory()) {
+        WriteDirectory(node, &operation);
+      } else {
+        WriteFile(node, &operation);
+      }
     }
     for (const writers::Writer& writer : commit_.writers) {
       if (writer.stage != writers::Stage::kDraft) {
@@ -350,6 +354,7 @@ class Translator {
                  HasInlineBytes(after) ? value.substr(std::min(mark.size(), value.size())) : "",
                  operation->is_draft);
       intent_.written.insert(operation->ref.ino);
+      // A write to a deleted file that is still open must not compete with work on another machine.
       if (after.nlink() == 0 && operation->before.has_value()) {
         draft_->Spare(file, FromProto(draft_->stamp()));
       }
@@ -648,9 +653,14 @@ class Translator {
   void WriteLimits(Node* directory, const Bytes& item) {
     pb::Quota limits;
     const std::optional<pb::Quota>& old = ViewOf(directory).quota;
-    if (!limits.ParseFromString(item) ||
-        (old.has_value() ? old->limits_set_at() == limits.limits_set_at() && !item.empty()
-                         : item.empty())) {
+    if (!limits.ParseFromString(item)) {
+      return;
+    }
+    const bool is_removed = item.empty();
+    const bool is_unchanged =
+        is_removed ? !old.has_value()
+                   : old.has_value() && old->limits_set_at() == limits.limits_set_at();
+    if (is_unchanged) {
       return;
     }
     pb::Fact fact = Register(pb::Fact::QUOTA);

@@ -16,6 +16,7 @@ bool IsWantedBack(const InodeFacts& file, const pb::Fact& fact) {
   return !fact.withheld().empty() && !IsDeletedContent(file, fact);
 }
 
+// The digest stays, so that the rules decide as they would with the bytes.
 void Withhold(pb::Fact* content) {
   content->set_withheld(ContentDigest(content->record(), content->value()));
   content->clear_value();

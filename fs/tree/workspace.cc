@@ -99,7 +99,7 @@ Node* Workspace::Get(InodeRef ref) {
     LoadLink(node, link);
   }
   LoadFirstLink(node);
-  return Get(ref);
+  return Get(ref);  // which checks the stored birth directory against `ref`
 }
 
 void Workspace::LoadLink(Node* file, uint64_t link) {

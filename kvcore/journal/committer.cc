@@ -45,6 +45,7 @@ Task<client::CommitResult> Committer::SubmitExact(client::Commit* commit, Author
   for (client::ChunkPut& put : step.chunks) {
     put.data.reset();
   }
+  // Chunks alone need no place in the order of exact records, only a majority that holds them.
   const Attempt decide = [&]() -> Task<Status> {
     if (step.txns.empty() && step.drops.empty()) {
       co_return co_await parts_.replicator->Publish(Deadline());
@@ -112,10 +113,13 @@ Task<client::CommitResult> Committer::SubmitLock(const client::Commit* commit, A
     result = co_await parts_.trunk->Submit(step);
     (void)co_await IsDueToCut(&shared_, result.status);  // so that the caller can tell
   }
+  // Without a majority the change goes to the journal, so that programs can still lock offline.
   if (result.status.code() == Code::kUnavailable && order != Order::kExact) {
     result = co_await AppendLock(commit, author);
-  } else if (step.txns = {item->WithoutJournal()};
-             result.status.ok() && !step.txns[0].writes.empty()) {
+    co_return result;
+  }
+  step.txns = {item->WithoutJournal()};
+  if (result.status.ok() && !step.txns[0].writes.empty()) {
     // The trunk's value includes the journal's. If that stays, the next read finds both again.
     (void)(co_await Append(&step, MissingChunks::kFail, author)).status.ok();
   }
@@ -124,6 +128,8 @@ Task<client::CommitResult> Committer::SubmitLock(const client::Commit* commit, A
 
 Task<client::CommitResult> Committer::SubmitWithChunks(client::Commit* commit, Author author) {
   client::CommitResult result = co_await Append(commit, MissingChunks::kFail, author);
+  // The commit names a chunk that is not here. A thin member only refers to it, or a conflict copy
+  // would download the whole file. A full member must have it, and fetches it.
   if (result.status.code() == Code::kNotFound && shared_.caches()) {
     result.status = co_await parts_.replicator->cache()->ReferToAbsent(commit);
     if (result.status.ok()) {
@@ -152,6 +158,7 @@ Task<client::CommitResult> Committer::Append(const client::Commit* commit, Missi
     result = co_await parts_.replicator->Append(commit, missing, author);
   }
   if (result.status.ok() && commit->sync) {
+    // The record is applied and will be sent, so no error may say that the commit has failed.
     if (const Status held = co_await AwaitPeers(); !held.ok()) {
       result.status = Status(Code::kOutcomeUnknown, held.message());
     }
@@ -173,7 +180,8 @@ Task<Status> Committer::SupplyChunks(client::Commit* commit,
     if (!is_here && supplied.insert(put.id).second) {
       KVFS_CO_ASSIGN_OR_RETURN(Bytes data,
                                co_await parts_.chunks->ReadChunk(put.id, 0, UINT32_MAX));
-      put.data = (*bytes)[put.id] = std::move(data);
+      (*bytes)[put.id] = std::move(data);
+      put.data = (*bytes)[put.id];  // which only borrows them
     }
   }
   co_return Status::Ok();
@@ -196,7 +204,8 @@ Task<Status> Committer::AwaitPeers() {
       co_return Status::Ok();
     }
     const Frontier merged = Meet(progress.Own(Stage::kMerged), records);
-    if (std::exchange(before, merged) == merged || shared_.is_closing()) {
+    const bool has_advanced = std::exchange(before, merged) != merged;
+    if (!has_advanced || shared_.is_closing()) {
       co_return Status::Unavailable("the other nodes do not confirm the data");
     }
   }

@@ -29,6 +29,8 @@ Bytes ExactItem::ReplacingCk() const {
 
 std::optional<client::Item> ExactItem::Shown() const {
   versioning::VersionedValue value;
+  // A change in the journal replaces only the trunk's version that it has seen. If the trunk has
+  // changed since, the locks of both count.
   if (trunk_.has_value() && !std::ranges::contains(journal_, ReplacingCk(), &client::Item::ck)) {
     value.siblings = trunk_->siblings;
   }

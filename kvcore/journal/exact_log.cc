@@ -60,17 +60,24 @@ Task<std::optional<client::CommitResult>> ExactLog::TryCommit(const client::Comm
                                                               Author author, int64_t deadline) {
   client::CommitResult result;
   const Result<client::VersionId> previous = co_await Confirm(deadline);
-  if (result.status = previous.status(); !previous.ok()) {
+  if (!previous.ok()) {
+    result.status = previous.status();
     co_return result;
   }
-  last_.epoch = last_.epoch == 0 ? replicator_->NewActor() : last_.epoch;
+  // A draft may lose, and the node's ordinary records must have no gap. So it has its own actor.
+  if (last_.epoch == 0) {
+    last_.epoch = replicator_->NewActor();
+  }
   const Dot dot{last_.epoch, last_.counter + 1};
   const Frontier before = shared_.journal->extent().applied;
   pb::Record record;
   result = co_await shared_.journal->Draft(commit, author, dot, &record);
+  // Draft() leaves the record empty if the commit changes nothing.
   if (!result.status.ok() || record.actor() == 0) {
     co_return result;
   }
+  // Every later exact commit must apply this record, so a majority first gets all that it depends
+  // on.
   result.status = co_await replicator_->Publish(deadline);
   if (!result.status.ok()) {
     co_return result;

@@ -19,6 +19,8 @@ Task<Status> JournalReplica::Release(int64_t timeout_micros) {
   if (held.code() != Code::kUnavailable) {
     co_return held;
   }
+  // The next holder of the lock must find these writes. But without a majority they cannot be
+  // merged, and the lock must still be released.
   co_return shared_.progress->MajorityReceives() ? Status::Busy("the journal is still being sent")
                                                  : Status::Ok();
 }

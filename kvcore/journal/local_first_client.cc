@@ -95,6 +95,7 @@ Task<Result<LocalFirstClient::Server>> LocalFirstClient::FindServer() {
     server->NoteSeen(Ahead(extent.applied, extent.floor));
     co_return Server(server, [this](client::TreeClient* /*borrowed*/) { ++ended_calls_; });
   }
+  // A mount never goes back, so this tree must first have all that another member has shown it.
   if (may_be_behind()) {
     const uint64_t ended = ended_calls_;  // first, so that the next has all that they have shown
     const Frontier seen = server->seen();
@@ -157,6 +158,7 @@ Task<Status> LocalFirstClient::AwaitWholeTree() {
   while (!is_whole()) {
     const uint64_t parts = journal->part_count();
     (void)co_await shared_.changed->Await(is_whole, options_.cluster.timeout_micros);
+    // A large record takes its time, so only a standstill is an error.
     if (!is_whole() && (journal->part_count() == parts || shared_.is_closing())) {
       co_return Status::Unavailable("this machine has applied only a part of a large change");
     }
@@ -287,10 +289,12 @@ Task<Result<Bytes>> LocalFirstClient::ReadChunk(client::ChunkId id, uint64_t off
     co_return whole.substr(std::min<uint64_t>(offset, whole.size()), size);
   }
   if (!is_remote() && shared_.progress->ReachableMembers().size() < 2) {
-    const bool may_be_elsewhere = !shared_.progress->ReachesAll();
-    co_return bytes.status().code() == Code::kNotFound&& may_be_elsewhere
-        ? Status::Unavailable("chunk " + ToHex(AsBytes(id)) + " is only on unreachable nodes")
-        : bytes.status();
+    // A chunk is not lost while a member that may have it is absent.
+    if (bytes.status().code() == Code::kNotFound && !shared_.progress->ReachesAll()) {
+      co_return Status::Unavailable("chunk " + ToHex(AsBytes(id)) +
+                                    " is only on unreachable nodes");
+    }
+    co_return bytes.status();
   }
   co_return co_await trunk_->client()->ReadChunk(id, offset, size);
 }
@@ -356,7 +360,8 @@ Task<Result<bool>> LocalFirstClient::IsWhole(Bytes /*pk*/) {
     return !shared_.awaits_bases() && progress.AllReachableHold(records);
   };
   const bool is_held = co_await shared_.changed->Await(is_shared, deadline - shared_.Now());
-  co_return caught_up.ok() && is_held&& progress.ReachesAll();
+  const bool is_whole = caught_up.ok() && is_held && progress.ReachesAll();
+  co_return is_whole;
 }
 
 // ---- Commits ----

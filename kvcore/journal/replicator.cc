@@ -364,7 +364,7 @@ Task<Status> Replicator::UpdateCompleteness() {
     status = co_await journal_.SetComplete(true, floor);
   }
   changed_.Notify();
-  Notify(std::vector<client::Change>(1));
+  Notify(std::vector<client::Change>(1));  // a change without a key: anything may have changed
   co_return status;
 }
 
@@ -432,6 +432,7 @@ Task<Status> Replicator::EnableCluster() {
   for (auto& probe : probes) {
     const Result<bool> answer = co_await probe;
     is_enabled_elsewhere |= answer.ok() && *answer;
+    // A node's refusal outranks another's silence, because trying again would not help.
     if (!answer.ok() && refusal.code() != Code::kInvalidArgument) {
       refusal = answer.status();
     }
@@ -542,10 +543,14 @@ void Replicator::SetRoster(Roster roster) {
 }
 
 Fill Replicator::fill() const {
-  return mode() != Mode::kLocal || cache_.has_index() || !chunk_fetcher_.is_complete() ||
-                 journal_.has_salvage() || rescued_.is_pending()
-             ? Fill::kFetching
-             : keeper_.fill();
+  // A node that was thin keeps the index of its cache until each file has a content job.
+  if (mode() != Mode::kLocal || cache_.has_index()) {
+    return Fill::kFetching;
+  }
+  if (!chunk_fetcher_.is_complete() || journal_.has_salvage() || rescued_.is_pending()) {
+    return Fill::kFetching;
+  }
+  return keeper_.fill();
 }
 
 bool Replicator::LacksContent() const {

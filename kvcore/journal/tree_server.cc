@@ -50,6 +50,7 @@ Status CheckReadable(replication::LocalStore* store, const TreeReadRequest& requ
                      const replication::Realm& realm) {
   replication::StoreItems items(store);
   replication::pb::ReadRequest read;
+  // The last round checks the scan.
   for (int i = 0; i <= request.keys_size() && !realm.is_everything(); ++i) {
     read.set_pk(i < request.keys_size() ? request.keys(i).pk() : request.scan().pk());
     if (!read.pk().empty()) {
@@ -197,10 +198,10 @@ Task<bool> TreeServer::HasMajority() {
   int64_t since = 0;
   {
     const std::lock_guard lock(mutex_);
-    if (const uint64_t now = progress.connectivity(); cut_since_.first != now) {
-      cut_since_ = {now, shared_.Now()};
+    if (const uint64_t now = progress.connectivity(); cut_since_.connectivity != now) {
+      cut_since_ = {.connectivity = now, .micros = shared_.Now()};
     }
-    since = cut_since_.second;
+    since = cut_since_.micros;
   }
   const std::function<bool()> reaches = [&] { return progress.ReachesMajority(); };
   co_return co_await shared_.changed->Await(reaches,
@@ -224,6 +225,7 @@ Task<Status> TreeServer::AwaitLevel(const TreeTerms* terms) {
 
 Task<Result<LocalFirstClient*>> TreeServer::Admit(const TreeTerms* terms, TreeService* served) {
   KVFS_CO_ASSIGN_OR_RETURN(LocalFirstClient* const client, co_await OpenClient());
+  // The client must never go back, also when it changes the member.
   const Frontier seen = replication::FromProto(terms->seen());
   const std::function<bool()> is_current = [&] {
     return client->has_tree() && shared_.journal->HasApplied(seen);
@@ -418,6 +420,8 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
   client::CommitResult result = co_await client->committer()->Submit(
       &commit, author,
       served->is_degraded() ? Committer::Order::kExactIfStrong : Committer::Order::kExact);
+  // A repeated request may have failed only because it has succeeded before, on this or another
+  // member.
   if (result.status.code() == Code::kConflict && is_recorded) {
     const client::Txn& recording = commit.txns.back();
     KVFS_CO_ASSIGN_OR_RETURN(const auto earlier,

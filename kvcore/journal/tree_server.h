@@ -62,8 +62,12 @@ class TreeServer {
   env::AsyncMutex open_lock_;  // guards client_
   std::unique_ptr<LocalFirstClient> client_;
   // When a request first found no majority under that connectivity.
+  struct Cut {
+    uint64_t connectivity = 0;
+    int64_t micros = 0;
+  };
   std::mutex mutex_;
-  std::pair<uint64_t, int64_t> cut_since_;
+  Cut cut_since_;
 };
 
 }  // namespace kvfs::journal

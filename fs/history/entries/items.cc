@@ -36,9 +36,12 @@ bool MayRead(const Credentials& reader, const pb::Inode& record) {
     return true;
   }
   const uint32_t needed = S_IROTH | (S_ISDIR(record.mode()) ? S_IXOTH : 0);
-  const auto grants = [&](int shift) { return (record.mode() >> shift & needed) == needed; };
-  return (record.xattr_bits() & kXattrAclAccess) == 0 && grants(3) &&
-         (reader.gid == record.gid() || grants(0));
+  const bool group_may = ((record.mode() >> 3) & needed) == needed;
+  const bool others_may = (record.mode() & needed) == needed;
+  // An ACL may deny what the mode grants. The reader's further groups are unknown, so a reader
+  // with another gid needs both rights.
+  const bool has_acl = (record.xattr_bits() & kXattrAclAccess) != 0;
+  return !has_acl && group_may && (reader.gid == record.gid() || others_may);
 }
 
 int64_t MicrosOf(const pb::Time& time) {

@@ -39,7 +39,9 @@ int64_t Recorder::Now() {
   const std::lock_guard lock(mutex_);
   const int64_t now = WallMicros(clock_);
   const bool was_set_back = now + kSecond < last_time_;
-  return last_time_ = was_set_back ? now : std::max(now, last_time_ + 1);
+  // The time is part of an entry's key, so two calls must not get the same.
+  last_time_ = was_set_back ? now : std::max(now, last_time_ + 1);
+  return last_time_;
 }
 
 bool Recorder::Admit(const Change& change, Entry* entry) {
@@ -93,6 +95,7 @@ Task<int64_t> Recorder::RecordName(Change change, ChangeSet* changes) {
     co_await RecordDirectory(*entry, change.inode, changes);
   } else if (is_removed && record.nlink() == 1) {
     const client::LocalReplica* const replica = client_->local_replica();
+    // While a machine's disk is full, a deletion must really free the space.
     const bool makes_room = HasChunks(record) && replica != nullptr && replica->is_any_disk_full();
     if (change.is_forced || !makes_room) {
       entry->set_retained_bytes(SpaceOf(record));
@@ -111,7 +114,8 @@ Task<void> Recorder::RecordDirectory(Entry entry, const LoadedInode* directory,
   const FsResult<Xattrs> xattrs = co_await ReadXattrs(client_, directory);
   uint64_t bytes = 0;
   for (const auto& [name, value] : xattrs.ok() ? *xattrs : Xattrs()) {
-    if ((bytes += name.size() + value.size()) <= kMaxDirectoryXattrBytes) {
+    bytes += name.size() + value.size();
+    if (bytes <= kMaxDirectoryXattrBytes) {
       Entry::Xattr* const xattr = entry.add_xattrs();
       xattr->set_name(name);
       xattr->set_value(value);
@@ -171,8 +175,8 @@ Task<void> Recorder::OpenBatch(Ino directory, Entry* entry) {
   const bool is_in_reach = co_await client_->IsInReach(IndexPk());
   if (is_in_reach) {
     std::vector<client::Write> writes(1, PutBatch(batch));
-    (void)co_await WriteIndex(client_,
-                              std::move(writes));  // Flush() repeats it, and reports errors
+    // Flush() repeats it, and reports errors.
+    (void)co_await WriteIndex(client_, std::move(writes));
   }
   const std::lock_guard lock(mutex_);
   if (!open_.emplace(directory, Batch{batch, parent_mtime}).second) {

@@ -22,7 +22,10 @@ bool AreAlike(const StoredEntry& a, const StoredEntry& b) {
 }  // namespace
 
 int64_t AllowedGap(int64_t age_micros) {
-  return age_micros < kHour ? 0 : age_micros < kDay ? kThinnedPeriod : kHour;
+  if (age_micros < kHour) {
+    return 0;
+  }
+  return age_micros < kDay ? kThinnedPeriod : kHour;
 }
 
 uint64_t LackingBytes(uint64_t total, uint64_t available, uint64_t needed) {
@@ -36,8 +39,9 @@ bool HasRested(const Entry& entry) {
   if (!entry.name().empty()) {
     return std::abs(entry.until() - entry.born()) >= kSecond;
   }
-  return std::abs(entry.until() - entry.since()) >=
-         kSecond * static_cast<int64_t>(std::max<uint64_t>(entry.size() >> 26, 1));
+  constexpr uint64_t kBytesPerSecondOfRest = 64U << 20;
+  const uint64_t seconds = std::max<uint64_t>(entry.size() / kBytesPerSecondOfRest, 1);
+  return std::abs(entry.until() - entry.since()) >= kSecond * static_cast<int64_t>(seconds);
 }
 
 // The first and the last of a run stay. A directory's entries stay, since its files need them.

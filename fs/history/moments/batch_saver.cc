@@ -170,7 +170,10 @@ Result<Cause::Cause> BatchSaver::CauseOf(const Item& item) {
   }
   const bool has_moved =
       owner->after.has_value() && owner->after->nlink() >= owner->before->nlink();
-  return has_moved ? Cause::RENAMED : item.stored.empty() ? Cause::DELETED : Cause::REPLACED;
+  if (has_moved) {
+    return Cause::RENAMED;
+  }
+  return item.stored.empty() ? Cause::DELETED : Cause::REPLACED;
 }
 
 Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t tag) {
@@ -185,6 +188,7 @@ Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t t
       usage_.set_bytes(usage_.bytes() + owner->before.value_or(pb::Inode()).allocated_bytes());
     }
   }
+  // A moment needs only the value before the first change, so further changes cost no row.
   if (!is_first) {
     if (changed->second.was_absent && item.stored.empty()) {  // it has come and gone
       added_[RowKey(subject, tag)] = std::nullopt;
@@ -193,8 +197,10 @@ Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t t
     return Status::Ok();
   }
   std::optional<pb::SavedItem> saved;
-  if (item.subject.is_record() ? owners_.at(item.subject.owner).before.has_value()
-                               : item.before.has_value()) {
+  const bool was_shown = item.subject.is_record()
+                             ? owners_.at(item.subject.owner).before.has_value()
+                             : item.before.has_value();
+  if (was_shown) {
     KVFS_ASSIGN_OR_RETURN(const Cause::Cause cause, CauseOf(item));
     saved = Saved();
     saved->set_value(*item.before);
@@ -285,7 +291,8 @@ Status BatchSaver::Save(int64_t tag) {
       }
       std::optional<pb::SavedItem> saved;
       if (item.before.has_value()) {
-        (saved = Saved())->set_value(*item.before);
+        saved = Saved();
+        saved->set_value(*item.before);
       }
       KVFS_RETURN_IF_ERROR(SaveOnce(subject, last, saved, item.stored.empty()).status());
     }
@@ -301,6 +308,7 @@ Status BatchSaver::Save(int64_t tag) {
 
 pb::MomentUsage BatchSaver::Finish(Writes* batch) {
   items_.clear();  // they point into the batch
+  // The batch must not delete the data of a chunk that has just got a hold.
   std::erase_if(*batch, [this](const replication::StoreWrite& write) {
     return write.kind == WriteKind::kDeleteLarge && chunk_data_[write.key];
   });

@@ -102,8 +102,9 @@ Task<Result<int64_t>> Collector::Pass() {
   // A sweep reads all rows, so it waits until it can free a fair share of them.
   const pb::MomentUsage usage = log_->Usage();
   const uint64_t garbage = log_->garbage_bytes();
-  if ((garbage > 0 &&
-       (garbage >= usage.bytes() / 8 || now - swept_at_ >= log_->keep_micros() / 32)) ||
+  const bool has_fair_share = garbage >= usage.bytes() / 8;
+  const bool is_overdue = now - swept_at_ >= log_->keep_micros() / 32;
+  if ((garbage > 0 && (has_fair_share || is_overdue)) ||
       usage.content_bytes() > host_->max_content_bytes()) {
     status = co_await RunSweep();
     KVFS_CO_RETURN_IF_ERROR(status);
@@ -145,6 +146,7 @@ Task<Result<bool>> Collector::FreeSpace(uint64_t needed_bytes) {
   // Garbage and history may suffice only together.
   co_await host_->store->Reclaim(needed_bytes - std::min(needed_bytes, kept));
   KVFS_CO_ASSIGN_OR_RETURN(const auto space, host_->store->GetSpace());
+  // History is not given up for a write that would not fit even without it.
   if (space.available_bytes + kept < needed_bytes) {
     co_return false;
   }

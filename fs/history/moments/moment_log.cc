@@ -121,7 +121,8 @@ Status MomentLog::ReadSettingLocked(bool is_switch, bool is_own) {
     BeginAnew();
     state_.mutable_present()->set_is_first(is_switch && setting.has_entries());
   }
-  state_.set_keep_micros(keep_micros_ = keep_micros);
+  keep_micros_ = keep_micros;
+  state_.set_keep_micros(keep_micros);
   return SaveLocked();
 }
 
@@ -156,7 +157,8 @@ pb::Moment& MomentLog::Take(int64_t at) {
     }
     pb::Moment moment = state_.present();
     // Rows of moments that are gone may still be there, so no tag is used twice.
-    moment.set_tag(last_tag_ = std::max(clock_.Now(), last_tag_ + 1));
+    last_tag_ = std::max(clock_.Now(), last_tag_ + 1);
+    moment.set_tag(last_tag_);
     moments_[moment.tag()] = moment;
     state_.mutable_present()->clear_is_first();
     changed_ = ChangedItems();
@@ -349,6 +351,7 @@ uint64_t MomentLog::garbage_bytes() const {
 void MomentLog::DropLocked(const std::vector<int64_t>& tags) {
   for (const int64_t tag : tags) {
     const auto found = moments_.find(tag);
+    // Protection keeps a moment from being thinned, but the oldest still goes by age or for space.
     if (found == moments_.end() || (found != moments_.begin() && found->second.is_protected())) {
       continue;
     }

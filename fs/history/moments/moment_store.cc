@@ -96,15 +96,15 @@ Status MomentStore::Read(const pb::MomentRequest::Read& request, pb::MomentReply
   }
   // Afterwards, so that nothing that was read can have been missing.
   const uint64_t sweep = request.view().sweep();
-  return (sweep != 0 ? sweep == collector_.sweep() + 1 : log_.Has(tag))
-             ? Status::Ok()
-             : Status::Unavailable("that moment has just left the history");
+  const bool is_intact = sweep != 0 ? sweep == collector_.sweep() + 1 : log_.Has(tag);
+  return is_intact ? Status::Ok() : Status::Unavailable("that moment has just left the history");
 }
 
 Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joined,
                                  pb::MomentReply* reply) {
   using Request = pb::MomentRequest;
   if (request->has_read()) {
+    // A new member must not read what was deleted before it joined.
     if (joined != 0 && !WasShownSince(request->read().view().tag(), joined)) {
       co_return Status::NotFound("that moment is from before the asking machine joined");
     }

@@ -33,6 +33,8 @@ Result<std::vector<PurgeOrder>> ReadPurgeOrders(replication::LocalStore* store, 
   for (PurgeOrder& order : orders) {
     const Bytes path = PathText(order.path) + "/";
     const auto covers = [&path](const Bytes& above) { return path.starts_with(above); };
+    // Another machine's purge waits because that machine may be stolen. It need not once this
+    // machine has purged the same path itself.
     order.is_due = order.path.held_until() <= now || std::ranges::any_of(own, covers);
   }
   return orders;

@@ -242,6 +242,7 @@ Result<Bytes> Rows::Visit(const Bytes& begin, const Bytes& end, const Visitor& v
       }
     }
     KVFS_RETURN_IF_ERROR(stored->status());
+    assert(!rows.empty() && "the subject was taken from the first row");
     KVFS_ASSIGN_OR_RETURN(const bool goes_on, visit(subject, rows));
     if (!goes_on && stored->Valid()) {
       return Bytes(stored->key());

@@ -10,6 +10,8 @@ namespace kvfs::fs::moments {
 std::vector<int64_t> Thin(std::span<const pb::Moment> moments, int64_t now, int64_t keep_micros) {
   assert(!moments.empty());
   std::vector<int64_t> dropped;
+  // A moment ages from its end, or a file that has rested for longer than the period would have no
+  // earlier version once it is overwritten.
   while (moments.size() > 1 && moments[1].since() <= now - keep_micros) {
     dropped.push_back(moments.front().tag());
     moments = moments.subspan(1);
@@ -36,6 +38,7 @@ std::vector<int64_t> Thin(std::span<const pb::Moment> moments, int64_t now, int6
   return dropped;
 }
 
+// A time in the future is from a clock that was ahead, so the steady clock dates that moment.
 int64_t WallSince(const pb::Moment& moment, int64_t now, int64_t wall_now) {
   return moment.wall_since() <= wall_now ? moment.wall_since() : wall_now - (now - moment.since());
 }

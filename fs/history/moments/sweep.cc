@@ -153,7 +153,8 @@ Result<bool> Sweep::Step() {
     } else {
       KVFS_RETURN_IF_ERROR(SweepSubject(key, rows, &writes));
     }
-    return (visited += rows.size()) < kRowsPerStep;
+    visited += rows.size();
+    return visited < kRowsPerStep;
   };
   KVFS_ASSIGN_OR_RETURN(next_, rows_->Visit(std::max(next_, table), end, visit));
   if (!writes.empty()) {

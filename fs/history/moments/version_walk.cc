@@ -42,6 +42,7 @@ Result<bool> VersionWalk::Run() {
 }
 
 Status VersionWalk::VisitInode(InodeRef ref, const Place& place) {
+  // An inode can have had several names, and each of its rows is visited only once.
   const auto seen = seen_until_.find(ref.ino);
   const int64_t after = seen != seen_until_.end() ? seen->second : 0;
   if (place.until <= after) {
@@ -116,7 +117,11 @@ Status VersionWalk::VisitName(Ino directory, const Bytes& ck, Place place) {
   ++place.depth;
   const Bytes subject = ItemSubject(directory, ck);
   KVFS_ASSIGN_OR_RETURN(const std::vector<Row> rows, rows_->Of(subject));
-  std::map<Ino, std::pair<InodeRef, int64_t>> inodes;
+  struct Holder {
+    InodeRef ref;
+    int64_t until = 0;  // its history belongs to this path up to that tag
+  };
+  std::map<Ino, Holder> inodes;
   for (const Row& row : rows) {
     if (const auto entry = DecodeDentry(row.saved ? row.saved->value() : "?"); entry.ok()) {
       const InodeRef ref{entry->ino(), entry->home()};
@@ -130,7 +135,7 @@ Status VersionWalk::VisitName(Ino directory, const Bytes& ck, Place place) {
   }
   for (const auto& [ino, named] : inodes) {
     KVFS_RETURN_IF_ERROR(
-        VisitInode(named.first, {place.path, place.depth, std::min(place.until, named.second)}));
+        VisitInode(named.ref, {place.path, place.depth, std::min(place.until, named.until)}));
   }
   return place.depth >= wanted_depth()
              ? visit_({place.path, place.depth, subject, rows, 0, place.until})

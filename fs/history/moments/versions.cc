@@ -132,9 +132,9 @@ Status Versions::Choose(const pb::MomentRequest::Choose& request, pb::MomentRepl
   // One file need not be as old as the moment. It can be a last version, or the one that a line of
   // the listing names. So can a directory that the moment lacks.
   const bool is_last = LastMomentIn(next->tag - 1, next->tag) == 0;
-  if (S_ISDIR(entry.mode())
-          ? is_last && !at_moment.has_value() && entry.cause() == history::Entry::DELETED
-          : is_last || entry.until() - at <= history::kSecond) {
+  const bool is_lacked = !at_moment.has_value() && entry.cause() == history::Entry::DELETED;
+  const bool is_listed = entry.until() - at <= history::kSecond;
+  if (S_ISDIR(entry.mode()) ? is_last && is_lacked : is_last || is_listed) {
     reply->mutable_view()->set_tag(next->tag);
     reply->mutable_view()->set_sweep(is_last ? sweep_ : 0);
     reply->set_ino(entry.ino());

@@ -72,6 +72,7 @@ Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, Rewin
       }
       file.ref = found->ref;
     }
+    // A program that has a database open would go on with files of two different times.
     if (parts->is_open(file.ref->ino)) {
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_sqlite, co_await IsSqliteDatabase(parts, *file.ref));
       if (file.is_database || is_sqlite) {

@@ -25,6 +25,7 @@ Task<Errno> EntryWalk::Visit(Entries entries, const Place* place) {
 }
 
 Task<Errno> EntryWalk::VisitInode(InodeRef ref, Place place) {
+  // An inode can have had several names, and each of its entries is visited only once.
   const auto seen = seen_until_.find(ref.ino);
   place.after = seen != seen_until_.end() ? seen->second : INT64_MIN;
   if (place.until <= place.after) {
@@ -73,7 +74,11 @@ Task<Errno> EntryWalk::VisitName(Ino directory, Bytes name, Place place) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto present,
                            co_await FindPresent(client_, names_, directory, name));
   // What happens to an inode after it has lost the name is the history of another path.
-  std::map<Ino, std::pair<InodeRef, int64_t>> inodes;
+  struct Holder {
+    InodeRef ref;
+    int64_t until = 0;  // its history belongs to this path up to then
+  };
+  std::map<Ino, Holder> inodes;
   for (const StoredEntry& one : entries) {
     const bool has_lived_on = one.entry.retained_bytes() == 0 &&
                               !(one.entry.cause() == Entry::DELETED && S_ISDIR(one.entry.mode()));
@@ -84,8 +89,8 @@ Task<Errno> EntryWalk::VisitName(Ino directory, Bytes name, Place place) {
   }
   for (const auto& inode : inodes) {
     Place named = place;
-    named.until = std::min(place.until, inode.second.second);
-    const Errno visited = co_await VisitInode(inode.second.first, named);
+    named.until = std::min(place.until, inode.second.until);
+    const Errno visited = co_await VisitInode(inode.second.ref, named);
     KVFS_CO_RETURN_IF_ERROR(visited);
   }
   co_return co_await Visit(std::move(entries), &place);

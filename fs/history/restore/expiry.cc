@@ -1,6 +1,7 @@
 #include "fs/history/restore/expiry.h"
 
 #include <algorithm>
+#include <cassert>
 #include <map>
 #include <set>
 #include <span>
@@ -61,8 +62,8 @@ Task<Errno> TryErase(const Parts* parts, std::span<const StoredEntry> entries, U
         const auto resolved = co_await parts->names->GetAttr(file->ref);
         co_return resolved.ok() ? kRetry : resolved.error();
       }
-      changes.EraseWork(file->ref.home,
-                        OrphanWork(file->record));  // the resolver may have added one
+      // The resolver may have added a job for the former due time.
+      changes.EraseWork(file->ref.home, OrphanWork(file->record));
       file->record.set_orphan_due_millis((WallMicros(parts->env.clock) + grace) / 1000);
       changes.PutWork(file->ref.home, OrphanWork(file->record));
       changes.Update(*file);
@@ -80,6 +81,7 @@ Task<Errno> Erase(const Parts* parts, Entries entries, Urgency urgency) {
     const auto piece = rest.first(std::min<size_t>(end - rest.begin(), kEntriesPerCommit));
     const Errno erased = co_await RetryOnConflict([&] { return TryErase(parts, piece, urgency); });
     KVFS_CO_RETURN_IF_ERROR(erased);
+    assert(!piece.empty() && "the first entry is of its own birth directory");
     rest = rest.subspan(piece.size());
   }
   co_return Errno();
@@ -149,6 +151,7 @@ Task<FsResult<int64_t>> ReadHorizon(client::Client* client) {
   const auto item = co_await client->Get(key);
   KVFS_CO_RETURN_IF_ERROR(ToErrno(item.status()));
   int64_t horizon = 0;
+  // Mounts that raise it concurrently leave siblings, and each may have erased up to its own.
   for (size_t i = 0; item->has_value() && i < (*item)->siblings.size(); ++i) {
     ByteView value = (*item)->siblings[i].value;
     if (uint64_t time = 0; GetBigEndian64(&value, &time)) {
@@ -182,6 +185,7 @@ Task<Errno> Expire(const Parts* parts, int64_t until, uint64_t bytes, const env:
     for (auto next = due.begin(); next != due.end() && !*stop; ++next) {
       const Errno erased =
           co_await ExpireIn(parts, next->first, next->second.back().first(), urgency, stop);
+      // A batch stays listed until its entries are gone, so that the next pass finds them again.
       if (erased.ok()) {
         std::ranges::transform(next->second, std::back_inserter(writes), EraseBatch);
       }

@@ -61,14 +61,18 @@ Task<FsResult<std::vector<DirEntry>>> GroupRestorer::List(InodeRef directory) {
 Task<FsResult<GroupRestorer::LastWrite>> GroupRestorer::FindLastWrite(InodeRef directory,
                                                                       Bytes path) {
   LastWrite last;
-  std::vector<std::pair<InodeRef, Bytes>> left;
+  struct Unvisited {
+    InodeRef directory;
+    Bytes path;
+  };
+  std::vector<Unvisited> left;
   left.emplace_back(directory, std::move(path));
   while (!left.empty()) {
-    const std::pair<InodeRef, Bytes> next = std::move(left.back());
+    const Unvisited next = std::move(left.back());
     left.pop_back();
-    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<DirEntry> entries, co_await List(next.first));
+    KVFS_CO_ASSIGN_OR_RETURN(const std::vector<DirEntry> entries, co_await List(next.directory));
     for (const DirEntry& entry : entries) {
-      Bytes below = next.second + "/" + entry.name;
+      Bytes below = next.path + "/" + entry.name;
       if (entry.ref.ino == entry.ref.home) {
         left.emplace_back(entry.ref, std::move(below));
         continue;
@@ -88,6 +92,9 @@ Task<FsResult<GroupRestorer::LastWrite>> GroupRestorer::FindLastWrite(InodeRef d
   co_return last;
 }
 
+// A merge brings back only the changed files of a removed directory, but those of a database or git
+// directory are sound only together. The facts cannot tell which others belong to them, so they
+// come from the writer's last moment before the merge (doc/design/units.md).
 Task<Errno> GroupRestorer::Restore(InodeRef directory) {
   KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode top, co_await LoadInode(parts_.client, directory));
   const Bytes& name = top.record.sole_link().name();

@@ -125,6 +125,7 @@ Task<Errno> History::SetPeriodIfNew(int64_t keep_micros) {
   KVFS_CO_ASSIGN_OR_RETURN(
       const auto page,
       co_await parts_.names->ReadDirectory(parts_.names->Root(), 0, 1, false, Freshness::kRecent));
+  // A default never overrides a setting, and never turns history on in a store that is in use.
   if (setting.has_value() || !page.entries.empty()) {
     co_return Errno();
   }
@@ -323,8 +324,11 @@ Task<FsResult<History::Piece>> History::Read(const RewindRequest* request, uint6
   if (chain.size() <= names.size()) {
     co_return Errno(ENOENT);
   }
-  if (!S_ISREG(file.source.record.mode()) || !tree.MayRead(file.source.record)) {
-    co_return Errno(S_ISREG(file.source.record.mode()) ? EACCES : EINVAL);
+  if (!S_ISREG(file.source.record.mode())) {
+    co_return Errno(EINVAL);
+  }
+  if (!tree.MayRead(file.source.record)) {
+    co_return Errno(EACCES);
   }
   Restorer restorer(&parts_, open.past.client, false);
   KVFS_CO_ASSIGN_OR_RETURN(Bytes bytes,
@@ -333,8 +337,8 @@ Task<FsResult<History::Piece>> History::Read(const RewindRequest* request, uint6
 }
 
 Task<FsResult<int64_t>> History::MarkPresent() {
-  int64_t mark =
-      (parts_.recorder->Now() / 1000 + 1) * 1000;  // a whole millisecond is short to type
+  // A whole millisecond is short to type.
+  int64_t mark = (parts_.recorder->Now() / 1000 + 1) * 1000;
   if (parts_.recorder->uses_moments()) {
     pb::MomentRequest request;
     request.set_mark(true);
@@ -357,10 +361,12 @@ Task<FsResult<int64_t>> History::HoldPresent() {
 }
 
 Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
+  // History sees only what is committed, and the undo must have the buffered writes too.
   const Errno published = co_await parts_.files->PublishAll();
   KVFS_CO_RETURN_IF_ERROR(published);
   const bool changes = !request->is_dry_run;
   outcome->began = WallMicros(parts_.env.clock);
+  // The present gets a moment first, so that the rewind can itself be undone.
   if (changes) {
     KVFS_CO_ASSIGN_OR_RETURN(outcome->began, co_await MarkPresent());
   }
@@ -375,6 +381,8 @@ Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
       co_return Errno(ETXTBSY);
     }
   }
+  // A rewind takes a unit over as a program does, or it would mix an earlier state into the owner's
+  // later one.
   for (const Bytes& path : changed) {
     const auto directory = co_await FindPath(parts_.names, path);
     if (changes && directory.ok() && directory->ino == directory->home) {

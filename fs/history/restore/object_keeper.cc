@@ -125,6 +125,8 @@ Task<Errno> ObjectKeeper::Restore(Ino repository) {
   const auto has_other_gc = [&own](const versioning::Sibling& other) {
     return ParseGitWork(other.value).last_gc != ParseGitWork(own->value).last_gc;
   };
+  // Siblings that differ in that time mean a `git gc` that one side did not know of. It may have
+  // pruned objects that the other side has built on, so each writer brings back its own.
   if (own == siblings.end() || std::ranges::none_of(siblings, has_other_gc)) {
     co_return Errno();
   }

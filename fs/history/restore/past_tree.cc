@@ -85,6 +85,7 @@ Task<FsResult<PastFile>> PastTree::Load(InodeRef ref) {
   const auto since = source.has_value() ? std::optional(ChangedAt(source->record)) : std::nullopt;
   Entries versions;
   const int64_t at = past_.at.value_or(INT64_MAX);
+  // Each change sets ctime, so an inode with an earlier one is still as it was then.
   if (past_.at.has_value() && (!source.has_value() || MicrosOf(source->record.ctime()) > at)) {
     KVFS_CO_ASSIGN_OR_RETURN(versions, co_await EntriesOfInode(client_, ref));
   }
@@ -129,6 +130,7 @@ Task<FsResult<std::optional<PastFile>>> PastTree::Find(const PastFile* directory
   }
   const int64_t at = past_.at.value_or(INT64_MAX - 1);
   std::optional<LoadedInode> present;
+  // The first entry after that time says what the name held. Only without one does the present.
   if (entries.empty() || entries.back().entry.until() <= at) {
     KVFS_CO_ASSIGN_OR_RETURN(present, co_await FindPresent(client_, past_.names, parent, name));
   }

@@ -74,6 +74,7 @@ Task<Errno> Restorer::Create(const PastFile* past, const LoadedInode* directory,
       }
     }
   }
+  // Names that were hard links of one file become that again, where a link is possible.
   if (const auto copy = copies_.find(past->origin.ino); copy != copies_.end()) {
     const Errno linked = co_await Link(copy->second, directory->ref, name);
     if (linked != Errno(EXDEV) && linked != Errno(ENOENT)) {
@@ -129,6 +130,7 @@ Task<Errno> Restorer::Flush() {
   co_return flush_error_;
 }
 
+// It renames a finished copy over the file, so that the name never lacks a whole version.
 Task<Errno> Restorer::Replace(const PastFile* past, const LoadedInode* directory, Bytes name,
                               Ino present) {
   const Bytes temporary = ".kvfs-rewind-" + std::to_string(parts_->env.random->Next());

@@ -93,6 +93,7 @@ Task<FsResult<int64_t>> Retention::ExpireForSpace(uint64_t needed_bytes) {
   // An offline machine frees only what has never left it, so more rounds would be in vain.
   const bool is_stuck =
       rounds_ > 0 && needed_bytes == 0 && replica != nullptr && replica->offline_micros() > 0;
+  // History is not given up for a write that would not fit even without it.
   if (usage.bytes == 0 || available + usage.bytes < needed_bytes || is_stuck) {
     co_return env::kUntilWoken;
   }

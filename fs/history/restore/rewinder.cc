@@ -52,6 +52,7 @@ void Rewinder::Report(Kind kind, const Target& target, const Slot& slot) {
                    .directory = slot.present.has_value() ? target.inode->ref.ino : 0});
 }
 
+// One file's error must not keep the others from being restored. These errors would hit them too.
 Errno Rewinder::Tolerate(Errno error, const Bytes& path) const {
   if (error.ok() || error == Errno(EINTR) || error == Errno(ETIMEDOUT) || error == Errno(ENOSPC) ||
       error == Errno(ECANCELED)) {
@@ -336,6 +337,7 @@ Task<Errno> Rewinder::RewindFamily(const PastFile* past, const Target* target, S
   if (is_unchanged) {
     co_return co_await RewindSlot(target, std::move(slot), false);
   }
+  // In this order, no companion ever lies beside a database of another time.
   std::vector<Slot> steps = std::move(before);
   steps.push_back(std::move(slot));
   steps.insert(steps.end(), after.begin(), after.end());
@@ -384,6 +386,7 @@ Task<Errno> Rewinder::RewindSlot(const Target* target, Slot slot, bool is_forced
   }
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_unchanged, co_await IsUnchanged(&slot));
   if (is_unchanged && !is_forced) {
+    // History has no version of that time, and has offered the present one in its place.
     if (past->since > source_.at.value_or(INT64_MAX) && past->source.ref == slot.present->ref) {
       co_return ENODATA;
     }

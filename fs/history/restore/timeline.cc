@@ -23,8 +23,11 @@ Neighbours Around(const Entries& entries, int64_t at) {
 
 std::optional<Choice> ChooseName(const Entries& entries, std::optional<int64_t> born, int64_t at) {
   const auto [last, next] = Around(entries, at);
-  if (next != nullptr ? next->cause() != Entry::NAMED && next->born() <= at
-                      : born.value_or(INT64_MAX) <= at) {
+  // The inode that the next change took away, or else the present one, had the name if it was born
+  // by then. Creating a file leaves no entry, so only its birth tells.
+  const bool had_name = next != nullptr ? next->cause() != Entry::NAMED && next->born() <= at
+                                        : born.value_or(INT64_MAX) <= at;
+  if (had_name) {
     return Choice{next};
   }
   // Files in between may have left no entry. An older version is then safer than a deletion.

@@ -67,6 +67,7 @@ Status CacheIndex::Load() {
 
 Task<Status> CacheIndex::Build() {
   shared_.chunks->SetObserver(this);
+  // The observer sees the puts from here on, and the listing must see all earlier ones.
   const auto earlier_puts = co_await shared_.chunks->Mark();
   KVFS_CO_RETURN_IF_ERROR(earlier_puts.status());
   replication::pb::ListChunksRequest request;

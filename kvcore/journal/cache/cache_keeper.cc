@@ -63,6 +63,7 @@ bool CacheKeeper::IsDue() const {
   if (is_outdated_ || IsOverBy(1) || OnlyStore() != known_store_) {
     return true;
   }
+  // What was unsent at the last pass can go once a full member has it.
   return IsOverBy(0) && level_.usage.unsent_bytes > 0 && full_->Records() != level_.sent;
 }
 

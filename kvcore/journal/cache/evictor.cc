@@ -18,10 +18,18 @@ struct ReusedFile {
 };
 using ReusedFiles = std::map<Evictor::File, ReusedFile>;
 
+// The smallest is evicted first.
+struct AgedFile {
+  int64_t used_millis = 0;  // of its last use, or of its newest chunk
+  Evictor::File file{};
+
+  auto operator<=>(const AgedFile&) const = default;
+};
+
 // Orders the files as a segmented LRU list does: the best of `reused` that fit into `room` go last,
 // and the others go by age among the files of `by_age`.
-std::vector<Evictor::File> OrderVictims(std::set<std::pair<int64_t, Evictor::File>> by_age,
-                                        const ReusedFiles& reused, uint64_t room) {
+std::vector<Evictor::File> OrderVictims(std::set<AgedFile> by_age, const ReusedFiles& reused,
+                                        uint64_t room) {
   std::multimap<UseRank, Evictor::File, std::greater<>> best_first;
   for (const auto& [file, one] : reused) {
     best_first.emplace(one.rank, file);
@@ -32,11 +40,11 @@ std::vector<Evictor::File> OrderVictims(std::set<std::pair<int64_t, Evictor::Fil
       room -= bytes;
       order.push_back(file);
     } else {
-      by_age.emplace(rank.last_millis, file);
+      by_age.insert(AgedFile{.used_millis = rank.last_millis, .file = file});
     }
   }
   for (auto newest = by_age.rbegin(); newest != by_age.rend(); ++newest) {
-    order.push_back(newest->second);
+    order.push_back(newest->file);
   }
   std::ranges::reverse(order);
   return order;
@@ -48,8 +56,8 @@ Task<Result<Evictor::Survey>> Evictor::TakeSurvey(uint64_t protected_bytes) {
   constexpr size_t kMaxListedFiles = 65'536;
   const Frontier sent = parts_.full->Records();
   Survey survey;
-  std::set<std::pair<int64_t, File>> by_age;
-  std::pair<int64_t, File> current;
+  std::set<AgedFile> by_age;
+  AgedFile current;
   ReusedFiles reused;  // bounded by the table of uses
   UseRank rank;
   bool is_pinned = false;
@@ -60,23 +68,24 @@ Task<Result<Evictor::Survey>> Evictor::TakeSurvey(uint64_t protected_bytes) {
       if (entry.ref.level > 0) {
         continue;  // tree nodes are metadata
       }
+      // This machine may have the only copy until a full member has the record.
       if (!Has(sent, entry.record)) {
         survey.usage.unsent_bytes += entry.bytes;
         continue;
       }
-      if (const File file = entry.file(); file != current.second) {
+      if (const File file = entry.file(); file != current.file) {
         rank = RecentUses::RankOf(parts_.uses->Find(file.ino).value_or(RecentUses::Use()));
-        current = {rank.last_millis, file};
+        current = {.used_millis = rank.last_millis, .file = file};
         KVFS_CO_ASSIGN_OR_RETURN(is_pinned, co_await parts_.is_pinned(file));
       }
       (is_pinned ? survey.usage.pinned_bytes : survey.usage.cached_bytes) += entry.bytes;
       if (!is_pinned && rank.reuse != UseRank::Reuse::kNone) {
-        ReusedFile& file = reused[current.second];
+        ReusedFile& file = reused[current.file];
         file.rank = rank;
         file.cached_bytes += entry.bytes;
       } else if (!is_pinned) {
         by_age.erase(current);
-        current.first = std::max(current.first, entry.millis);
+        current.used_millis = std::max(current.used_millis, entry.millis);
         by_age.insert(current);
       }
       if (by_age.size() > kMaxListedFiles) {
@@ -93,6 +102,7 @@ Task<Result<Evictor::Survey>> Evictor::TakeSurvey(uint64_t protected_bytes) {
   co_return survey;
 }
 
+// A full member can have a record without its chunks, so it must confirm each reference.
 Task<Status> Evictor::Confirm(const std::vector<CacheEntry>* entries) {
   const Frontier sent = parts_.full->Records();
   replication::StoreItems items(shared_.journal->store());
@@ -102,6 +112,7 @@ Task<Status> Evictor::Confirm(const std::vector<CacheEntry>* entries) {
                              items.Read(ReferenceKey(Table::kDrop, entry.id, entry.ref)));
     if (queued.has_value()) {
       KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*queued));
+      // A full member may have carried this drop out, and a put would bring the chunk back.
       if (CountOf(sent, drop.actor()) >= drop.counter()) {
         continue;
       }

@@ -40,6 +40,7 @@ replication::pb::PutChunkRequest BarePut(const replication::ChunkId& id,
 std::vector<env::NodeId> FullMembers::Reachable() const {
   const auto members = shared_.members->Get();
   std::multimap<int64_t, env::NodeId> by_distance;
+  // During a layout change, only a node that is full before and after it can be relied on.
   for (const env::NodeId node : members->content.sets.front()) {
     if (node != shared_.self() && std::ranges::contains(members->content.sets.back(), node) &&
         shared_.progress->IsReachable(node)) {
@@ -123,8 +124,12 @@ Task<Result<Bytes>> FullMembers::ReadAny(replication::ChunkId id, uint32_t size)
     if (bytes.ok()) {
       co_return bytes;
     }
-    lacking += bytes.status().code() == Code::kNotFound && members->content.Includes(node) ? 1 : 0;
-    damage = bytes.status().code() == Code::kCorruption ? bytes.status() : damage;
+    // A thin member is worth asking, but only the answers of full ones make a chunk lost.
+    if (bytes.status().code() == Code::kNotFound && members->content.Includes(node)) {
+      ++lacking;
+    } else if (bytes.status().code() == Code::kCorruption) {
+      damage = bytes.status();
+    }
   }
   co_return damage.ok() ? LackedBy(lacking) : damage;
 }
@@ -155,7 +160,8 @@ Task<Status> FullMembers::ConfirmAt(env::NodeId node, const Puts* puts) {
                              ParseMessage<replication::pb::PutChunkReply>(answer));
     std::vector<size_t> lacked;
     for (int i = 0; i <= std::min(reply.more_size(), request.more_size()); ++i, ++first) {
-      if (!(i == 0 ? reply : reply.more(i - 1)).stored()) {
+      const replication::pb::PutChunkReply& outcome = i == 0 ? reply : reply.more(i - 1);
+      if (!outcome.stored()) {
         lacked.push_back(first);
       }
     }
@@ -173,6 +179,7 @@ Task<Status> FullMembers::Confirm(const Puts* puts) {
   size_t confirmed = 0;
   size_t lacking = 0;
   Status worst;
+  // Two copies survive the loss of a disk. One must do if only one member takes them.
   for (size_t i = 0; i < nodes.size() && confirmed < 2; ++i) {
     Status outcome = co_await ConfirmAt(nodes[i], puts);
     for (const int64_t deadline = shared_.Now() + kContentCallMicros;
@@ -187,7 +194,10 @@ Task<Status> FullMembers::Confirm(const Puts* puts) {
       env::KeepWorst(&worst, outcome.Annotate("node " + std::to_string(nodes[i])));
     }
   }
-  co_return confirmed > 0 ? Status::Ok() : worst.ok() ? LackedBy(lacking) : worst;
+  if (confirmed > 0) {
+    co_return Status::Ok();
+  }
+  co_return worst.ok() ? LackedBy(lacking) : worst;
 }
 
 }  // namespace kvfs::journal

@@ -34,10 +34,13 @@ Result<RecentUses::Use> DecodeUse(ByteView value) {
 
 UseRank RecentUses::RankOf(const Use& use) {
   constexpr int64_t kInARowMillis = 60'000;
-  return {use.last_millis <= use.first_millis                  ? UseRank::Reuse::kNone
-          : use.last_millis < use.first_millis + kInARowMillis ? UseRank::Reuse::kInARow
-                                                               : UseRank::Reuse::kLater,
-          use.last_millis};
+  UseRank rank{.reuse = UseRank::Reuse::kLater, .last_millis = use.last_millis};
+  if (use.last_millis <= use.first_millis) {
+    rank.reuse = UseRank::Reuse::kNone;
+  } else if (use.last_millis < use.first_millis + kInARowMillis) {
+    rank.reuse = UseRank::Reuse::kInARow;  // as a scan may do
+  }
+  return rank;
 }
 
 replication::StoreWrite RecentUses::RowOf(uint64_t ino, const std::optional<Use>& use) {

@@ -35,6 +35,8 @@ Task<Result<bool>> ThinCache::IsPinned(File file) {
   co_return co_await policy_->is_pinned(file);
 }
 
+// A record for such a file is applied with its chunks, or a readable version would give way to an
+// unreadable one.
 Task<bool> ThinCache::IsWanted(client::ChunkRef ref) {
   const File file{ref.home, ref.ino};
   const Result<bool> is_pinned = co_await IsPinned(file);
@@ -194,7 +196,9 @@ Task<Result<uint64_t>> ThinCache::Evict(std::vector<File> files) {
     const auto guard = co_await asking_.Lock();
     if (policy_ != nullptr) {
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_deleted, co_await policy_->is_deleted(file));
-      deleted.insert(deleted.end(), is_deleted ? 1 : 0, file);
+      if (is_deleted) {
+        deleted.push_back(file);
+      }
     }
   }
   const Result<uint64_t> more = co_await evictor_.Evict(&deleted, UINT64_MAX, Evictor::Held::kGo);

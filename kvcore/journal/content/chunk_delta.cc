@@ -1,6 +1,7 @@
 #include "kvcore/journal/content/chunk_delta.h"
 
 #include <bitset>
+#include <cassert>
 #include <cstring>
 #include "kvcore/base/hash.h"
 #include "kvcore/chunks/replica/chunk_home.h"
@@ -17,6 +18,7 @@ constexpr size_t kSampleBytes = 64;
 // Returns which of some evenly spread pieces of `data` occur in `base`. That is much cheaper than
 // compressing, and most candidates are unrelated.
 std::bitset<kSamples> SharedSamples(ByteView data, ByteView base) {
+  assert(data.size() >= kSampleBytes);
   std::bitset<kSamples> shared;
   for (size_t i = 0; i < kSamples; ++i) {
     const ByteView sample =
@@ -40,7 +42,8 @@ bool EncodeDelta(const std::vector<replication::ChunkId>& candidates, const Chun
        id != candidates.end() && !found.all() && chunk->bases_size() < kMaxBases; ++id) {
     const Result<Bytes> base = read(*id);
     const auto more = base.ok() ? found | SharedSamples(data, *base) : found;
-    if (std::exchange(found, more) != more) {
+    if (more != found) {  // the peer must read each base, so each must add something
+      found = more;
       prefix += *base;
       chunk->add_bases(Bytes(AsBytes(*id)));
     }

@@ -66,6 +66,8 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received,
     const bool is_sent = found != received->chunks.end();
     const bool is_superseded = received->superseded.contains({index, i});
     const bool is_gone = is_sent && found->second.is_gone();
+    // A thin member holds all nodes of content trees, or truncation, clones and conflict copies
+    // would fail offline.
     const bool is_needed = ref.level == 0 ? !is_thin || wanted[ref.ino] : !only_data;
     // A thin member fetches later, so it must not show a version whose content is gone either.
     if (!is_needed && !is_superseded && !is_gone) {
@@ -121,6 +123,7 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, i
       KVFS_CO_ASSIGN_OR_RETURN(one.sent, co_await AskFor(one.put, source));
     }
     replication::pb::PutChunkRequest put = PutOf(*one.put, one.record->put_stamp());
+    // A delta that cannot be decoded leaves no data, so FetchOne() fetches the whole chunk.
     put.set_data(one.sent.bases().empty() ? std::move(*one.sent.mutable_data())
                                           : DecodeDelta(one.sent, read).value_or(Bytes()));
     put.set_has_data(!put.data().empty());

@@ -22,6 +22,7 @@ void DropQueue::UpdateMembers() {
   std::vector<env::NodeId> absent;
   const auto members = shared_.members->Get();
   for (const env::NodeId member : members->nodes) {
+    // A member with a full disk takes no records, so waiting for it would free nothing anywhere.
     const bool is_stuck = member != shared_.self() && shared_.progress->IsFull(member);
     (shared_.progress->IsReachable(member) && !is_stuck ? reachable : absent).push_back(member);
   }
@@ -37,6 +38,8 @@ void DropQueue::UpdateMembers() {
   };
   // A thin member has little space, so it leaves the waiting to a full one where it can.
   const bool is_relieved = shared_.caches() && HasHandedOver();
+  // An absent member can supply what its changes name only if it has all content. Otherwise drops
+  // wait until they are settled, or a file that it has renamed would survive without content.
   if (std::ranges::any_of(absent_, may_lack_content) && !is_relieved) {
     settled = Meet(shared_.progress->Own(Stage::kFloor), shared_.progress->Own(Stage::kDurable));
   }
@@ -85,6 +88,7 @@ Task<Result<bool>> DropQueue::Process() {
     co_return false;
   }
   const Bytes prefix = TablePrefix(Table::kDrop);
+  // The base of a member that has not been met may still name the chunks.
   if (shared_.awaits_bases()) {
     const auto entries = shared_.journal->store()->Scan(prefix, replication::PrefixEnd(prefix));
     if (entries->Valid()) {
@@ -106,9 +110,11 @@ Task<Result<bool>> DropQueue::Process() {
       const auto entries = shared_.journal->store()->Scan(next, replication::PrefixEnd(prefix));
       for (size_t i = 0; i < kDropPageEntries && entries->Valid(); ++i, entries->Next()) {
         KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(entries->value()));
-        if (std::ranges::all_of(RecordsOf(drop), [&safe](const auto& one) {
-              return CountOf(safe, one.first) >= one.second;
-            })) {
+        const auto is_safe = [&safe](const auto& one) {
+          const auto& [actor, counter] = one;
+          return CountOf(safe, actor) >= counter;
+        };
+        if (std::ranges::all_of(RecordsOf(drop), is_safe)) {
           due.emplace_back(entries->key(), Dot{drop.actor(), drop.counter()});
         } else {
           is_idle = is_idle && settled_.has_value();
@@ -161,6 +167,8 @@ Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
   if (Dot{drop.actor(), drop.counter()} != record || need == ReferenceKeeper::Need::kUnknown) {
     co_return Status::Ok();
   }
+  // A drop is only a candidate, because a concurrent version may name the chunk (rule 10 of
+  // doc/design/local-first.md). That version's own end queues it again.
   if (need == ReferenceKeeper::Need::kNone) {
     replication::pb::DropChunkRequest request;
     request.set_id(drop.reference().id());

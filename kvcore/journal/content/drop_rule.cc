@@ -6,6 +6,7 @@
 namespace kvfs::journal {
 
 Frontier DroppableRecords(const DropView& view, std::optional<DropBarrier>* barrier) {
+  // An absent member may lack the content, and still build on it until the drop is settled.
   if (view.awaits_absent) {
     return Meet(view.settled, view.durable);
   }
@@ -20,6 +21,8 @@ Frontier DroppableRecords(const DropView& view, std::optional<DropBarrier>* barr
     barrier->reset();
     return now.drops;
   }
+  // A record that was in transit when the barrier was set may name the dropped chunks. Later ones
+  // have seen the drops, so they do not move the barrier.
   if (barrier->has_value() && !CoversAll(now.drops, (*barrier)->earlier)) {
     return {};
   }

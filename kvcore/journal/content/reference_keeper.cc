@@ -56,7 +56,7 @@ Result<ReferenceKeeper::Need> ReferenceKeeper::NeedOf(const pb::PendingDrop& dro
     return Need::kUnknown;  // a new copy may have no reference of its own yet
   }
   if (shared_.journal->has_salvage()) {
-    return Need::kUnknown;
+    return Need::kUnknown;  // a file that is about to be stated again may name it
   }
   const client::ChunkDrop chunk{IdOf(drop.reference()), RefOf(drop.reference())};
   // A mount that frees a deleted file ahead of its facts guards the drops.
@@ -84,7 +84,8 @@ Task<Status> ReferenceKeeper::Refer(client::ChunkDrop chunk, Fetches fetches) {
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_here,
                            shared_.journal->store()->Contains(replication::ChunkDataKey(chunk.id)));
   if (!is_here) {
-    if (fetches < (chunk.ref.level > 0 ? Fetches::kTreeNodes : Fetches::kAll)) {
+    const Fetches needed = chunk.ref.level > 0 ? Fetches::kTreeNodes : Fetches::kAll;
+    if (fetches < needed) {
       co_return Status::Ok();
     }
     co_return co_await fetcher_->FetchFromAny(std::move(wanted));
@@ -239,6 +240,7 @@ Task<Result<bool>> ReferenceKeeper::RunJobs(bool fetches) {
       }
       outcomes[i] = co_await Release(&job);
       job.clear_released();
+      // A job that lacks a chunk stays, in case a machine that has it comes back.
       const bool is_over = fetches && waits[i] == 0;
       std::vector<replication::StoreWrite> writes(
           1, replication::WriteOf(key,
@@ -341,7 +343,8 @@ Task<Result<bool>> ReferenceKeeper::Process() {
   if (awaits_absent_) {
     co_return Status::Unavailable("the machines that have the rest of the content are unreachable");
   }
-  co_return has_worked&& waiting_.empty();
+  const bool has_completed_jobs = has_worked && waiting_.empty();
+  co_return has_completed_jobs;
 }
 
 }  // namespace kvfs::journal

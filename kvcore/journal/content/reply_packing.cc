@@ -19,12 +19,12 @@ void ReplyHistory::Append(ByteView plain, ByteView frame) {
   plain.remove_prefix(plain.size() - std::min(plain.size(), kHistoryBytes));
   bytes_.erase(0, bytes_.size() - std::min(bytes_.size(), kHistoryBytes - plain.size()));
   bytes_.append(plain);
-  digest_ = SipHash24({digest_, frame.size()},
-                      frame.substr(frame.size() - std::min(frame.size(), kTailBytes))) |
-            1;
+  const ByteView tail = frame.substr(frame.size() - std::min(frame.size(), kTailBytes));
+  digest_ = SipHash24({digest_, frame.size()}, tail) | 1;  // 0 would mean no history
 }
 
 void ReplyHistory::Pack(const pb::FetchReply& part, uint64_t digest, pb::FetchReply* reply) {
+  // The two histories differ after a lost reply, so both sides start afresh.
   if (digest != digest_) {
     *this = {};
   }

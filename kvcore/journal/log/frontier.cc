@@ -67,6 +67,7 @@ Counts Ahead(const Frontier& frontier, const Frontier& other) {
 
 Frontier Meet(const Frontier& a, const Frontier& b) {
   Frontier both;
+  // A base that both share is part of the result, so only the actors above it are compared.
   both.base_ = a.base_ == b.base_ ? a.base_ : nullptr;
   for (const auto& [actor, counter] : Ahead(a.base_ == nullptr ? a : b, both)) {
     Raise(&both, actor, std::min(CountOf(a, actor), CountOf(b, actor)));

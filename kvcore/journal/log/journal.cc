@@ -211,6 +211,7 @@ Result<TreePlan> Journal::PlanCommit(const replication::Commit& commit, const Au
   KVFS_RETURN_IF_ERROR(tree_.CheckRealm(plan, author.realm));
   uint64_t chunk_bytes = 0;
   KVFS_RETURN_IF_ERROR(AddReferences(commit, record, &chunk_bytes));
+  // A commit that only checks an item and drops chunks frees a deleted file ahead of its facts.
   if (record->facts().empty() && !commit.txns.empty() && commit.txns[0].writes.empty() &&
       commit.txns[0].work_erases.empty() && commit.txns[0].work_puts.empty()) {
     GuardDrops(commit.txns[0], record);
@@ -261,6 +262,7 @@ pb::Record Journal::NewRecord(const Dot& dot) const {
   record.set_node(parts_.history->is_on() ? parts_.self : 0);
   record.set_order(extent_.order + 1);
   record.set_time(parts_.hybrid_clock->Now(parts_.clock->WallNanos()));
+  // All members have what is settled, and the counter implies the actor's own earlier records.
   Counts deps = Ahead(extent_.applied, extent_.floor);
   deps.erase(dot.epoch);
   if (dot.epoch == actor_) {  // an exact record must name all that a majority needs first
@@ -377,6 +379,7 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   if (!record->is_for_tree()) {
     co_return Status::Conflict("a journal record is from before the conversion");
   }
+  // A record replaces the values that its author has seen, so those must be here first.
   if (dot.epoch == actor_ || CountOf(extent_.applied, dot.epoch) + 1 != dot.counter ||
       !CoversAll(extent_.applied, replication::FromProto(record->deps()))) {
     co_return Status::Conflict("a journal record arrived before one that precedes it");
@@ -401,6 +404,7 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   }
   const bool lacks_chunks = !writes.empty();
   TreePlan plan;
+  // A copied tree already has the effects of the records that it covers.
   if (!Has(copied_, dot)) {
     KVFS_CO_ASSIGN_OR_RETURN(plan, tree_.PlanRecord(*record));
   }

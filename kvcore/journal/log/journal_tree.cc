@@ -90,6 +90,8 @@ Status Journal::DiscardTree() {
 Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order) {
   assert(!has_tree() && CoversAll(records, extent_.floor) &&
          "the records to apply again are stored");
+  // The copy lacks the records that only this node has. They commute with it, so they are simply
+  // applied again.
   RecordCursor cursor(store_, records, extent_.applied);
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const std::optional<pb::Record> record, cursor.Next());
@@ -109,6 +111,7 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
     }
   }
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
+  // No moment has rows for the copied items, and missing rows look like files that did not exist.
   KVFS_RETURN_IF_ERROR(parts_.history->Reset());
   const std::optional<Bytes> held =
       records.empty() ? std::nullopt : std::optional(replication::EncodeCounts(records.ToCounts()));
@@ -164,6 +167,8 @@ Task<Status> Journal::RestoreBytes(client::ChunkRef file, Bytes supplied, uint64
 
 // ---- Salvage ----
 
+// The peer may have forgotten a file that an unsettled record of this node still uses, so its facts
+// are saved before the tree goes.
 Status Journal::KeepSalvage() {
   RecordCursor cursor(store_, extent_.floor, extent_.applied);
   while (true) {

@@ -34,6 +34,7 @@ Status RecordCursor::Fill(Run* run) {
   return Status::Ok();
 }
 
+// A record's order is above that of all its dependencies, so the lowest can always be applied next.
 Result<std::optional<pb::Record>> RecordCursor::Next() {
   std::optional<pb::Record>* first = nullptr;
   uint64_t lowest = UINT64_MAX;

@@ -33,6 +33,7 @@ Status PlanDrops(const pb::Record& record, const Frontier& applied, const Fronti
     }
     return Status::Ok();
   };
+  // A queued drop must not remove a reference that has been put again.
   for (const pb::Reference& put : record.puts()) {
     KVFS_RETURN_IF_ERROR(cancel(Table::kDrop, put));
   }
@@ -93,8 +94,11 @@ Status SkipAbsent(replication::LocalStore* store, std::vector<replication::Chunk
   std::erase_if(*chunks, [&](const replication::ChunkChange& chunk) {
     const Result<bool> is_here =
         chunk.data.has_value() ? true : store->Contains(replication::ChunkDataKey(chunk.id));
-    failure = is_here.ok() ? failure : is_here.status();
-    return is_here.ok() && !*is_here;
+    if (!is_here.ok()) {
+      failure = is_here.status();
+      return false;
+    }
+    return !*is_here;
   });
   return failure;
 }

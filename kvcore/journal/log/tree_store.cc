@@ -431,6 +431,7 @@ Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects e
         return Status::Corruption("a record writes an item that is derived");
       }
       KVFS_ASSIGN_OR_RETURN(VersionedValue value, Read(key.pk(), change.ck()));
+      // A change replaces only the values that its author has seen, so concurrent records commute.
       std::erase_if(value.siblings, std::bind_front(Replaces, std::cref(change)));
       if (!change.erase()) {
         value.siblings.push_back({dot, record.time(), /*tombstone=*/false, change.value()});
@@ -446,6 +447,7 @@ Status TreeStore::CheckRealm(const TreePlan& plan, const replication::Realm& rea
     return Status::Ok();
   }
   replication::StoreItems items(store_);
+  // The derived items count, and not the commit's, because a fact can change items elsewhere.
   for (const auto& [name, value] : plan.items) {
     if (replication::HomeOfPk(realm.pk_tag, name.first).has_value()) {
       KVFS_ASSIGN_OR_RETURN(const bool is_inside, IsOfRealm(&items, name.first, realm));
@@ -492,7 +494,9 @@ Result<TreePlan> TreeStore::PlanImport(const std::vector<client::ItemKey>& chang
     const Result<client::WorkKey> job = key.ck.starts_with(replication::kPkWorkCk)
                                             ? replication::DecodePkWorkCk(key.ck)
                                             : Status::NotFound("it is an item");
-    if (!(job.ok() ? rules_->IsObsoleteJob(*job) : rules_->IsObsoleteItem(key.pk, key.ck))) {
+    const bool is_obsolete =
+        job.ok() ? rules_->IsObsoleteJob(*job) : rules_->IsObsoleteItem(key.pk, key.ck);
+    if (!is_obsolete) {
       (rules_->IsDerived(key.pk, key.ck) ? derived : plain).push_back(key);
     }
   }

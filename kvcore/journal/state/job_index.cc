@@ -33,6 +33,8 @@ Result<std::vector<client::WorkItem>> JobIndex::Runnable(int64_t now_millis, uin
   std::optional<client::WorkKey> after;
   {
     const std::lock_guard lock(mutex_);
+    // Jobs that wait for an absent machine are read again only when something has changed for them,
+    // so that an idle node does nothing.
     if (now != conditions_) {
       conditions_ = std::move(now);
       last_set_aside_.reset();

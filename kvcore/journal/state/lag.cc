@@ -29,7 +29,7 @@ Lag LagBetween(replication::LocalStore* store, const Frontier& own, const Fronti
 // Estimates the size of the records that the peer lacks, without their chunks, from a sample.
 uint64_t RecordBytes(replication::LocalStore* store, const Frontier& own, const Frontier& peer) {
   constexpr uint64_t kSampledRecords = 256;
-  const uint64_t step = Distance(own, peer) / kSampledRecords | 1;
+  const uint64_t step = (Distance(own, peer) / kSampledRecords) | 1;  // never 0
   uint64_t bytes = 0;
   for (const auto& [actor, last] : Ahead(own, peer)) {
     for (uint64_t counter = CountOf(peer, actor) + 1; counter <= last; counter += step) {

@@ -23,6 +23,7 @@ void LinkTable::PutHubsFirst(env::NodeId self, const std::set<env::NodeId>& conn
         continue;
       }
       const bool peer_reaches = !unreachable_.at(peer).contains(other);
+      // One of the two reaches `other`, so it is running. Neither end of the broken link is a hub.
       if (peer_reaches != connected.contains(other)) {
         spokes.insert({other, peer_reaches ? self : peer});
       }

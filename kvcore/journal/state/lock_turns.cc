@@ -26,6 +26,7 @@ Task<Result<pb::TurnReply>> LockTurns::Ask(env::NodeId arbiter, pb::TurnRequest 
   co_return ParseMessage<pb::TurnReply>(answer);
 }
 
+// The first member that answers is the arbiter, so machines that reach each other choose the same.
 Task<Result<LockTurns::Answer>> LockTurns::AskFirst(const pb::TurnRequest* request) {
   const std::vector<env::NodeId> members =
       shared_.progress->HubsFirst(shared_.members->Get()->nodes);
@@ -55,6 +56,7 @@ Task<Result<env::NodeId>> LockTurns::Take(client::ItemKey key, int64_t deadline)
     } else if (has_earlier()) {
       co_return answer.arbiter;
     } else {
+      // The lock as this node shows it is outdated. Others may have the turn while it catches up.
       co_await End(answer.arbiter, key, /*has_changed=*/false);
       (void)co_await shared_.changed->Await(has_earlier, kMaintainMicros);
     }
@@ -116,8 +118,8 @@ Result<pb::TurnReply> LockTurns::Serve(env::NodeId from, const pb::TurnRequest& 
   Frontier earlier;
   for (const client::Item& item : items.items) {
     for (const client::Sibling& one : item.siblings) {
-      if (shared_.journal->HasApplied(
-              {{one.dot.epoch, one.dot.counter}})) {  // else it was converted
+      // A value from before the conversion has no record to wait for.
+      if (shared_.journal->HasApplied({{one.dot.epoch, one.dot.counter}})) {
         Raise(&earlier, one.dot.epoch, one.dot.counter);
       }
     }

@@ -3,6 +3,7 @@
 namespace kvfs::journal {
 
 Task<Status> LogSyncer::SyncNow() {
+  // Before the sync, which need not cover a record that is applied meanwhile.
   const Journal::Extent extent = shared_.journal->extent();
   replication::LocalStore* const store = shared_.journal->store();
   const Status synced = co_await store->Sync(store->LastPosition());
@@ -23,6 +24,7 @@ Task<void> LogSyncer::Run() {
     return shared_.progress->ReachableMembers().size() > 1;
   };
   while (!shared_.is_closing()) {
+    // Only durable records are sent, so the sync is urgent only while a peer could fetch them.
     (void)co_await shared_.changed->Await(has_peer, kOfflineGatherMicros);
     const uint64_t served = requests_;
     const Status synced = co_await SyncNow();

@@ -135,6 +135,7 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
     contact_micros_ = clock_->MonotonicMicros();
     const auto& unreachable = report.links().unreachable();
     has_changed |= links_.Take(peer, {unreachable.begin(), unreachable.end()});
+    // A report is a delta, and is of use only if this node has the version that it builds on.
     is_whole = report.base() <= known.version;
     if (is_whole && report.version() > known.version) {
       known.version = report.version();
@@ -259,9 +260,12 @@ void Progress::SetForwarder(env::NodeId peer, env::NodeId forwarder) {
 }
 
 void Progress::SetFull(env::NodeId node, bool is_full) {
-  if (const std::lock_guard lock(mutex_);
-      is_full ? !full_.insert(node).second : full_.erase(node) == 0) {
-    return;
+  {
+    const std::lock_guard lock(mutex_);
+    const bool has_changed = is_full ? full_.insert(node).second : full_.erase(node) > 0;
+    if (!has_changed) {
+      return;
+    }
   }
   on_change_();
 }
@@ -292,9 +296,11 @@ const Progress::Stages* Progress::StagesOf(env::NodeId node) const {
   const auto is_relay = [&](const auto& peer) {
     return peer.second.is_reachable && members->content.Includes(peer.first);
   };
-  return !members->Caches(self_) || !members->Caches(node) || std::ranges::any_of(peers_, is_relay)
-             ? &found->second.stages
-             : nullptr;
+  // A thin member takes records only from full ones, so two thin ones need one between them.
+  if (members->Caches(self_) && members->Caches(node) && std::ranges::none_of(peers_, is_relay)) {
+    return nullptr;
+  }
+  return &found->second.stages;
 }
 
 bool Progress::IsConnected(env::NodeId peer) const {
@@ -412,6 +418,7 @@ Frontier Progress::HeldByMajority() const {
   Frontier held;
   for (const auto& [actor, own] : Ahead(own_[kDurableStage], own_[kMergedStage])) {
     uint64_t counter = own;
+    // During a layout change there are two sets of voters, and a record needs a majority of each.
     for (const std::vector<env::NodeId>& set : members->voters.sets) {
       assert(!set.empty() && "the median below needs a voter");
       std::vector<uint64_t> counters;

@@ -49,15 +49,24 @@ void Settlement::Acknowledge(env::NodeId node, const Frontier& records) {
 std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
   const Progress& progress = *shared_.progress;
   if (node == shared_.self()) {
-    return Report{0, progress.Own(Stage::kDurable), {}, shared_.journal->extent().applied};
+    return Report{.session = 0,
+                  .durable = progress.Own(Stage::kDurable),
+                  .floor = {},
+                  .held = shared_.journal->extent().applied};
   }
   const uint64_t session = progress.ActorOf(node);
   const Acknowledgements passed_on = progress.PassedOnBy(node);
   const Frontier floor = progress.OfPeer(node, Stage::kFloor);
   const Frontier durable = progress.OfPeer(node, Stage::kDurable);
-  return session != 0 && session == progress.ActorOf(node)
-             ? std::optional(Report{session, durable, floor, durable, passed_on})
-             : std::nullopt;
+  // If the member has restarted between these reads, they are a mixture of two reports.
+  if (session == 0 || session != progress.ActorOf(node)) {
+    return std::nullopt;
+  }
+  return Report{.session = session,
+                .durable = durable,
+                .floor = floor,
+                .held = durable,
+                .passed_on = passed_on};
 }
 
 // A report counts only when this node has all that the member had then. Until then, a change that

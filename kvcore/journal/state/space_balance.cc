@@ -1,6 +1,7 @@
 #include "kvcore/journal/state/space_balance.h"
 
 #include <algorithm>
+#include <cassert>
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/model/store_items.h"
@@ -58,9 +59,12 @@ Status SpaceBalance::Add(const pb::Record& record) {
                           replication::StoreItems(store_).GetChunkInfo(IdOf(drop)));
     KVFS_ASSIGN_OR_RETURN(const bool is_queued,
                           store_->Contains(ReferenceKey(Table::kDrop, IdOf(drop), RefOf(drop))));
+    // Judge() counts the queued drops itself.
     freed_bytes_ += is_queued ? 0 : FreedByDrop(chunk);
+    // A chunk that the run both puts and drops need never be stored.
     if (const auto file = lacking_.find(drop.ref().ino());
         !chunk.present && file != lacking_.end()) {
+      assert(file->second.chunks > 0 && "an entry goes with its last chunk");
       file->second.bytes -= file->second.bytes / file->second.chunks;
       if (--file->second.chunks == 0) {
         lacking_.erase(file);

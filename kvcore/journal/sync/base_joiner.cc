@@ -41,6 +41,8 @@ Task<Status> BaseJoiner::Meet(env::NodeId peer, pb::BaseState state, uint64_t or
   if (const std::lock_guard lock(mutex_); peers_[peer].met == state.digest()) {
     co_return Status::Ok();
   }
+  // The peer's base comes before its records. Otherwise a record could replace a value that arrives
+  // later, which would then stay as a conflict.
   const Status joined = co_await Join(peer, order);
   KVFS_CO_RETURN_IF_ERROR(joined);
   {
@@ -91,6 +93,7 @@ Task<Result<BasePart>> BaseJoiner::FetchKey(env::NodeId peer, Bytes pk) {
   for (bool has_more = true; has_more;) {
     const Bytes after = part.items.empty() ? Bytes() : part.items.rbegin()->first;
     KVFS_CO_ASSIGN_OR_RETURN(pb::BasePage page, co_await AskFor(peer, pk, after));
+    // The pages of one key must all be of one state.
     if (page.keys_size() != 1 || (!after.empty() && HasNewsFor(page.keys(0).known(), part.key))) {
       co_return Status::Busy("the peer's files from before the conversion have just changed");
     }

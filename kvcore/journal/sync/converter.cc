@@ -93,6 +93,7 @@ Task<Status> Converter::CheckSpace() {
 Task<Status> Converter::Convert() {
   const Status fits = co_await CheckSpace();
   KVFS_CO_RETURN_IF_ERROR(fits);
+  // Otherwise a commit could land in a trunk that is never read again.
   co_await parts_.trunk->CloseToFiles();
   {
     const auto guard = co_await shared_.journal->LockWrites();
@@ -128,7 +129,8 @@ Task<Status> Converter::ConvertKeys(const OldKeys* keys) {
     for (bool has_more = HasNewsFor(old.key(), known); has_more;) {
       KVFS_CO_ASSIGN_OR_RETURN(parts.emplace_back(), old.Next(kConvertedItemsPerBatch));
       has_more = !parts.back().end.empty();
-      if ((items += parts.back().items.size() + 1) >= kConvertedItemsPerBatch) {
+      items += parts.back().items.size() + 1;
+      if (items >= kConvertedItemsPerBatch) {
         const Status joined = co_await JoinParts(&parts);
         KVFS_CO_RETURN_IF_ERROR(joined);
         items = 0;
@@ -193,7 +195,9 @@ Task<Status> Converter::EraseOldItems() {
     const Status admitted = co_await replication::AdmitEvenIfFull(shared_.journal->store(), 4096);
     KVFS_CO_RETURN_IF_ERROR(admitted);
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_done, co_await parts_.trunk->EraseSomeOldItems(*pk));
-    std::advance(pk, is_done ? 1 : 0);
+    if (is_done) {
+      ++pk;
+    }
   }
   co_return shared_.is_closing() ? Status::Ok() : shared_.base->MarkErased();
 }

@@ -74,6 +74,7 @@ struct JournalStream::Link {
     } else if (reply.ok() && !has_waited && took_micros < kTargetTransferMicros) {
       transfer_micros = kMinTransferMicros;
     }
+    // A larger reply saves round trips, but one that takes long delays all other traffic.
     if (is_full && took_micros < kTargetTransferMicros) {
       max_bytes = std::min(2 * max_bytes, kMaxFetchBytes);
     } else if (reply.status().code() == Code::kOutcomeUnknown ||
@@ -100,6 +101,8 @@ void JournalStream::Connect(env::NodeId peer) {
 
 bool JournalStream::IsWanted(env::NodeId peer) const {
   const Progress& progress = *shared_.progress;
+  // A peer that has left may still have records that no member has. One that was removed may be
+  // stolen, so nothing is fetched from it.
   if (const auto members = shared_.members->Get(); !members->Includes(peer)) {
     return shared_.is_member() && !members->roster.removed.contains(peer) &&
            !shared_.journal->HasApplied(progress.OfPeer(peer, Stage::kDurable));
@@ -129,6 +132,7 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
   const std::vector<env::JobState> stuck = shared_.jobs->ListStuck();
   shared_.progress->SetFull(shared_.self(), SaysDiskIsFull(stuck));
   *request.mutable_stuck_jobs() = replication::EncodeJobs(stuck);
+  // A forwarder uploads the content of others, so it needs all of it, and no bandwidth limit.
   request.set_may_forward(shared_.max_fetch_bytes == kMaxFetchBytes && shared_.is_member() &&
                           !shared_.caches());
   const auto method = request.max_bytes() == 0 ? replication::Method::kJournalProgress
@@ -162,8 +166,8 @@ Task<void> JournalStream::AwaitParked(env::NodeId peer, pb::FetchRequest request
 }
 
 Task<void> JournalStream::Recall(env::NodeId peer) {
-  (void)(co_await Refresh(peer))
-      .ok();  // the stream's next call meets the same error, and reports it
+  // The stream's next call meets the same error, and reports it.
+  (void)(co_await Refresh(peer)).ok();
 }
 
 Task<Result<pb::FetchReply>> JournalStream::Park(env::NodeId peer, pb::FetchRequest request) {
@@ -212,6 +216,8 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
     request.mutable_direct()->Add(direct.begin(), direct.end());
     request.set_forwarder(request.is_thin() ? 0 : ForwarderFor(link->peer));
   }
+  // An idle node that lacks nothing parks its request, so it need not poll, and the peer's next
+  // save needs no handshake.
   if (may_wait && shared_.is_idle() && shared_.is_member() && parts_.joiner->HasMet(link->peer) &&
       (!takes_records ||
        shared_.journal->HasApplied(progress.OfPeer(link->peer, Stage::kDurable)))) {
@@ -281,9 +287,10 @@ Task<void> JournalStream::Run(env::NodeId peer) {
         ahead.reset();
       }
       const bool is_down = !shared_.progress->IsConnected(peer);
-      const int64_t pause = reply.ok() ? kRetryJobMicros
-                            : is_down  ? kReconnectMicros
-                                       : kReconnectMicros / 10;
+      int64_t pause = kRetryJobMicros;  // the reply has come, but could not be applied
+      if (!reply.ok()) {
+        pause = is_down ? kReconnectMicros : kReconnectMicros / 10;
+      }
       if (is_down && env::IsUnanswered(status)) {
         job.ReportIdle();  // a machine that is off is normal, and shown as such
       } else {
@@ -291,9 +298,8 @@ Task<void> JournalStream::Run(env::NodeId peer) {
       }
       (void)co_await shared_.Sleep(pause);
       co_await shared_.AwaitEvent(std::min(job.Patience(), kIdleProbeMicros));
-    } else if (!is_probe &&
-               !link.balance
-                    .has_value()) {  // a probe also succeeds while the records do not get through
+    } else if (!is_probe && !link.balance.has_value()) {
+      // A probe, or reading ahead, also succeeds while the records do not get through.
       job.ReportPass(!reply->records().empty(), 0);
     }
   }
@@ -308,6 +314,7 @@ Task<Status> JournalStream::TakeReply(Link* link, pb::FetchReply* reply) {
     co_return ReadAhead(link, *reply);
   }
   Status applied = co_await ApplyReply(link, reply);
+  // A deletion that makes room may follow, so the stream reads ahead for it.
   if (applied.code() == Code::kNoSpace) {
     link->no_space = applied;
     link->balance.emplace(shared_.journal->store());
@@ -416,6 +423,8 @@ Task<Status> JournalStream::ApplyRecord(Link* link, Received* received, int inde
   } else if (!has_chunks) {  // the peer has the record that dropped them, unless it has lost them
     link->stash_until = shared_.progress->OfPeer(link->peer, Stage::kDurable);
   }
+  // A record without its chunks would show an unreadable file, so it waits for the one that has
+  // dropped them. Those that follow it wait too, because records are applied in order.
   if (!has_chunks || !link->stashed.empty()) {
     if (link->stashed.empty()) {
       link->horizon = Ahead(shared_.progress->OfPeer(link->peer, Stage::kDurable),
@@ -438,8 +447,10 @@ Task<Status> JournalStream::Unstash(Link* link) {
   }
   if (!shared_.is_member() ||
       !CoversAll(shared_.progress->OfPeer(link->peer, Stage::kDurable), link->stash_until)) {
-    link->stashed = link->stash_until =
-        link->fitting = {};  // the rest will not come from this peer
+    // The rest will not come from this peer.
+    link->stashed = {};
+    link->stash_until = {};
+    link->fitting = {};
   }
   co_return Status::Ok();
 }

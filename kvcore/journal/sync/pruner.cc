@@ -34,6 +34,7 @@ bool Pruner::KeepsForUndo(const Frontier& settled) {
 
 Counts Pruner::NewlySettled() {
   Frontier floor = shared_.progress->Own(Stage::kFloor);
+  // Nothing settles until all members have the same base, which may still bring concurrent values.
   const Counts settled = shared_.awaits_bases() ? Counts() : settlement_.Update();
   // What an earlier process has left may be kept for an undo, until all members have settled more.
   if (settled.empty() && !shared_.members->Get()->roster.listed.empty()) {

@@ -17,9 +17,11 @@ constexpr uint64_t kMaxForwarderLagBytes = 16U << 20;
 uint64_t OwnBytesAfter(const Journal& journal, const Frontier& held) {
   const auto next =
       ReadRecord(journal.store(), {journal.actor(), CountOf(held, journal.actor()) + 1});
-  return next.ok() ? std::max(journal.own_bytes(), next->total_bytes()) - next->total_bytes() +
-                         next->bytes()
-                   : 0;
+  if (!next.ok()) {
+    return 0;
+  }
+  const uint64_t later = std::max(journal.own_bytes(), next->total_bytes()) - next->total_bytes();
+  return next->bytes() + later;
 }
 
 }  // namespace
@@ -40,10 +42,15 @@ bool RecordServer::LeavesTo(env::NodeId forwarder, const Frontier& after) const 
   }
   const uint64_t lacked = OwnBytesAfter(*shared_.journal, after);
   const auto is_receiving = [](const env::JobState& job) { return job.name == kReceiveJob.name; };
-  return lacked >= kMinForwardedBytes &&
-         std::ranges::none_of(shared_.jobs->StuckOn(forwarder), is_receiving) &&
-         OwnBytesAfter(*shared_.journal, shared_.progress->OfPeer(forwarder, Stage::kDurable)) <=
-             lacked + kMaxForwarderLagBytes;
+  if (lacked < kMinForwardedBytes) {
+    return false;
+  }
+  // A forwarder that is stuck or far behind would hold the peer up.
+  if (std::ranges::any_of(shared_.jobs->StuckOn(forwarder), is_receiving)) {
+    return false;
+  }
+  const Frontier forwarded = shared_.progress->OfPeer(forwarder, Stage::kDurable);
+  return OwnBytesAfter(*shared_.journal, forwarded) <= lacked + kMaxForwarderLagBytes;
 }
 
 RecordServer::Wanted RecordServer::FindWanted(env::NodeId from,
@@ -81,6 +88,8 @@ bool RecordServer::KeepsSettledFor(env::NodeId from, const pb::FetchRequest& req
   });
 }
 
+// Paces the replies after a burst, unless a program waits for them. The commits of a database that
+// syncs in a loop then share replies, in which more chunks are superseded.
 int64_t RecordServer::TakePause(env::NodeId from) {
   constexpr int64_t kMicrosPerReply = 30'000;
   constexpr int64_t kBurstReplies = 8;  // a save needs three
@@ -107,6 +116,7 @@ Task<void> RecordServer::Hold(env::NodeId from, const pb::FetchRequest* request,
   const int64_t wait = int64_t{std::min(request->wait_millis(), kParkMillis)} * 1000;
   const bool is_held = wait > 0 && !has_records();
   const bool is_woken = co_await shared_.changed->Await(has_news, wait);
+  // Progress alone is not urgent, so it waits a little for records with which to share the reply.
   if (is_woken && !is_recalled()) {
     (void)co_await shared_.changed->Await(has_records, std::min(wait, kReportDelayMicros));
   }

@@ -49,6 +49,7 @@ Task<Status> RecordStash::ApplyLocked(Frontier upto) {
   const Bytes key = TablePrefix(Table::kUnstashing);
   KVFS_CO_ASSIGN_OR_RETURN(const Frontier interrupted, ReadFrontier(store, key));
   JoinInto(&upto, interrupted);
+  // The end of the run is stored first, so that a restart completes it.
   KVFS_CO_RETURN_IF_ERROR(WriteEntry(store, key, replication::EncodeCounts(upto.ToCounts())));
   RecordCursor cursor(store, shared_.journal->extent().applied, upto);
   // Until the last record, the tree names chunks that are gone, and readers wait.

@@ -46,6 +46,7 @@ ReplyBuilder::ReplyBuilder(const Shared& shared, env::NodeId peer, const pb::Fet
 
 Task<bool> ReplyBuilder::Add(pb::Record record) {
   bytes_ += record.ByteSizeLong();
+  // The first record goes whatever its size, or the stream could never pass it.
   if (bytes_ > max_bytes_ && !compressible_.records().empty()) {
     rest_.set_more(true);
     co_return false;
@@ -56,7 +57,7 @@ Task<bool> ReplyBuilder::Add(pb::Record record) {
       superseded.add_puts(i);
     } else if (request_->is_thin() && record.puts(i).ref().level() == 0 &&
                HasChunk(record.puts(i))) {
-      bytes_ += kDeltaBytes;
+      bytes_ += kDeltaBytes;  // a thin member asks for the data that it wants
     } else {
       co_await AddChunk(&record.puts(i));
     }
@@ -94,8 +95,12 @@ bool ReplyBuilder::TrySupersede(const pb::Record& record, const pb::Reference& p
     const Result<pb::Record> later = ReadRecord(store_, dropper);
     last_dropper_bytes_ = later.ok() ? later->total_bytes() : UINT64_MAX;
   }
-  if (!Has(horizon_, dropper) ||
-      (last_dropper_bytes_ - record.total_bytes()) / kMaxDelayedPerSavedByte > record.bytes()) {
+  // Without the horizon, a continuous writer could keep the peer waiting for ever.
+  if (!Has(horizon_, dropper)) {
+    return false;
+  }
+  const uint64_t delayed_bytes = last_dropper_bytes_ - record.total_bytes();
+  if (delayed_bytes / kMaxDelayedPerSavedByte > record.bytes()) {
     return false;
   }
   Raise(&superseded_by_, dropper.epoch, dropper.counter);
@@ -151,6 +156,8 @@ Task<bool> ReplyBuilder::TryDelta(replication::ChunkRef ref, pb::ChunkData* chun
     return store_->Get(replication::ChunkDataKey(id));
   };
   bool is_delta = EncodeDelta(ReplacedChunks(ref), read, chunk);
+  // A program that saves through a temporary file has replaced no chunk yet, so the mount guesses
+  // the original.
   if (!is_delta && searches && (ref.position > 0 || chunk->data().size() > kSmallChunkBytes)) {
     const std::vector<client::ChunkDrop> found = co_await (*find_bases_)(ref);
     std::vector<replication::ChunkId> candidates;
@@ -194,8 +201,12 @@ std::vector<replication::ChunkId> ReplyBuilder::ReplacedChunks(replication::Chun
 }
 
 bool ReplyBuilder::PeerHas(const replication::ChunkId& id, const replication::ChunkRef& ref) const {
-  if (memory_->left_out.contains(id) || memory_->sent.contains(id)) {
-    return !memory_->left_out.contains(id);
+  // This is a guess. If it is wrong, the peer fetches the whole chunk.
+  if (memory_->left_out.contains(id)) {
+    return false;
+  }
+  if (memory_->sent.contains(id)) {
+    return true;
   }
   const auto found = shared_.chunks->DotOf(id, ref);
   const std::optional<Dot> put = found.ok() ? *found : std::nullopt;

@@ -184,13 +184,14 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
   const Frontier records = replication::FromProto(page.records());
   // This node's own records below its floor are deleted, so they could not be applied again.
   if (!CoversAll(records, floor) || !CoversAll(records, journal->extent().floor)) {
-    co_return shared_.base->is_retired() || !CoversAll(records, floor)
-        ? Status::Unavailable(
-              "the peer's tree is behind this node's. That lasts only if the two had removed each "
-              "other over 30 days ago; then copy the changes out of one, and let it join again")
-        : Status::InvalidArgument(
-              "this machine has unsent changes from before its conversion, which the cluster "
-              "reached without it; copy them out, and join again with an empty data directory");
+    if (shared_.base->is_retired() || !CoversAll(records, floor)) {
+      co_return Status::Unavailable(
+          "the peer's tree is behind this node's. That lasts only if the two had removed each "
+          "other over 30 days ago; then copy the changes out of one, and let it join again");
+    }
+    co_return Status::InvalidArgument(
+        "this machine has unsent changes from before its conversion, which the cluster "
+        "reached without it; copy them out, and join again with an empty data directory");
   }
   // A machine that has been in use may have renamed a deleted file, which then needs its bytes.
   const std::unique_ptr<client::CopyFilter> filter =

@@ -90,6 +90,7 @@ Task<Status> Trunk::AwaitState(Bytes pk, replication::PkState state, int64_t dea
                                     (own.ok() ? "" : ": " + own.status().message()));
     }
     if (std::exchange(may_repair, false)) {
+      // Two machines that reach only a third would otherwise keep deposing each other.
       std::vector<env::NodeId> primaries = shared_.progress->HubsFirst(replicas);
       std::erase_if(primaries,
                     [this](env::NodeId node) { return !shared_.progress->IsReachable(node); });
@@ -213,6 +214,7 @@ Task<client::CommitResult> Trunk::Session::Submit(client::Commit commit) {
   if (shared.mode() == Mode::kRemote || !is_decided) {
     co_return result;
   }
+  // The mount reads locks from this node's own copy, so that must show the outcome first.
   const Attempt show = [&] {
     return result.status.ok() && trunk_->has_replica()
                ? trunk_->AwaitState(pk, result.states[0], Deadline())
