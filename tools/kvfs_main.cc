@@ -101,7 +101,7 @@ Exit codes: 0 success, 1 failure.)";
 constexpr char kInviteFooter[] = R"(Example:
   kvfs invite ~/kvfs | ssh laptop kvfs join - kvfs
 
-Only the token goes to standard output. It works once, and gives full access
+Only the token goes to standard output. It works once, and gives access
 to all files, so pass it on like a password.
 
 The first invitation of a standalone mount creates its keys and remounts it
@@ -389,6 +389,8 @@ CLI::App* AddInviteCommand(CLI::App* app, InviteFlags* flags) {
                       .description(""))
       ->check(CLI::Range(1, 30 * 86'400).description(""))
       ->type_name("TIME");
+  invite->add_flag("--read-only", flags->is_read_only,
+                   "The new machine gets every change, but can make none");
   AddMachineOptions(invite, &flags->name, &flags->listen, &flags->advertise);
   invite->footer(kInviteFooter);
   return invite;

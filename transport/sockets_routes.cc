@@ -314,7 +314,9 @@ void Sockets::TakeRelayOffer(const env::Message& message) {
     switchboard_->Count(&BusStats::malformed);
     return;
   }
-  switchboard_->NoteRelay(message.from, nodes);
+  if (switchboard_->MaySpeakOfOthers(message.from)) {
+    switchboard_->NoteRelay(message.from, nodes);
+  }
 }
 
 std::optional<env::Message> Sockets::TakeRelayedMessage(env::Message message) {
@@ -330,7 +332,8 @@ std::optional<env::Message> Sockets::TakeRelayedMessage(env::Message message) {
   }
   // A node forwards only what it got from the author, and nothing of a guest. The receiver trusts
   // it to, and checks that it still accepts that author. A client has no list of keys.
-  const bool has_right_carrier = is_for_self ? IsNode(message.from) : inner->sender == message.from;
+  const bool has_right_carrier =
+      is_for_self ? switchboard_->MaySpeakOfOthers(message.from) : inner->sender == message.from;
   if (!has_right_carrier || (!is_client && !switchboard_->IsAllowed(inner->sender))) {
     switchboard_->Count(&BusStats::impostors);
     return std::nullopt;

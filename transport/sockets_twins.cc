@@ -41,6 +41,7 @@ void Sockets::TakeTwinMessage(const env::Message& message) {
     TellVisitor(twin->other, TwinOutgoing(kTwinNewsType, *twin));
     LeaveInput(router_);
   } else if (message.type == kTwinNewsType && twin->age < own &&
+             switchboard_->MaySpeakOfOthers(message.from) &&
              SessionOf(twin->other, options_.self) == session_) {
     twin_witness_ = message.from;
     switchboard_->SetPaused(true);

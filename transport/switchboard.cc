@@ -185,6 +185,16 @@ bool Switchboard::IsRemoved(ByteView key) const {
   return removed_.contains(key);
 }
 
+void Switchboard::MarkReadOnly(env::NodeId node) {
+  const std::lock_guard lock(mutex_);
+  read_only_.insert(node);
+}
+
+bool Switchboard::MaySpeakOfOthers(env::NodeId sender) const {
+  const std::lock_guard lock(mutex_);
+  return IsNode(sender) && !read_only_.contains(sender);
+}
+
 void Switchboard::AdmitGuests(const std::map<PublicKey, int64_t>& until_millis) {
   const std::lock_guard lock(mutex_);
   for (const auto& [key, until] : until_millis) {

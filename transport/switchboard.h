@@ -53,6 +53,9 @@ class Switchboard {
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);
   void SetRemoved(const std::vector<PublicKey>& keys);
   bool IsRemoved(ByteView key) const;
+  void MarkReadOnly(env::NodeId node);
+  // Whether what the sender says of other processes counts.
+  bool MaySpeakOfOthers(env::NodeId sender) const;
   void AdmitGuests(const std::map<PublicKey, int64_t>& until_millis);
   void SetPaused(bool is_paused);
   bool is_paused() const { return is_paused_; }
@@ -157,6 +160,7 @@ class Switchboard {
   std::map<Bytes, PublicKey> revoked_;  // by user id
   std::set<Bytes, std::less<>> removed_;
   std::map<Bytes, Guest> guests_;  // likewise
+  std::set<env::NodeId> read_only_;
   std::atomic<bool> any_revoked_{false};
   std::atomic<bool> is_paused_{false};
   uint64_t next_generation_ = 1;

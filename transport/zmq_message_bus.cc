@@ -257,6 +257,8 @@ void ZmqMessageBus::SetAllowed(std::map<PublicKey, env::NodeId> allowed) {
   core_->sockets()->FollowAllowed();
 }
 
+void ZmqMessageBus::MarkReadOnly(env::NodeId node) { core_->switchboard()->MarkReadOnly(node); }
+
 void ZmqMessageBus::SetRemoved(const std::vector<PublicKey>& keys) {
   core_->switchboard()->SetRemoved(keys);
 }

@@ -174,6 +174,9 @@ class ZmqMessageBus final : public env::MessageBus {
   // For connections made from now on; over those of keys that may not come any more nothing is
   // taken and nothing sent.
   void SetAllowed(std::map<PublicKey, env::NodeId> allowed);
+  // From now on takes from this node only what it says of itself: no message that it forwards, no
+  // offer to forward, and no news of a twin. Call it before the node's key is allowed.
+  void MarkReadOnly(env::NodeId node);
   // Lets each key connect as a client until its time, in milliseconds since 1970, and send a few
   // small messages. Guests that are not named keep their times.
   void AdmitGuests(const std::map<PublicKey, int64_t>& until_millis);

@@ -1064,6 +1064,17 @@ TEST_F(BehindNat, RemovedKeyIsNotHeardThroughTheRelay) {
   EXPECT_EQ(node(3).Count(), 0);
 }
 
+TEST_F(BehindNat, NothingThatAReadOnlyNodeForwardsIsHeard) {
+  node(3)->MarkReadOnly(1);
+  EXPECT_TRUE(Eventually([&] {
+    (void)node(2)->Send(To(3, 7)).ok();
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    return node(3)->GetStats().impostors > 0;
+  }));
+  EXPECT_EQ(node(3).Count(), 0);
+  EXPECT_TRUE(Reaches(&node(1), &node(3), To(3, 8)));
+}
+
 // A client can connect to node 1 alone.
 class ThroughProxy : public ::testing::Test {
  protected:

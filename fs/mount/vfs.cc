@@ -160,8 +160,10 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
   if (options_.default_history_micros > 0) {
     co_await history_.BeginIfNew(options_.default_history_micros);
   }
-  const Errno closed = co_await files_->CloseAbandoned();
-  env::Job(options_.jobs, kAbandonedJob).Report(ToJobStatus(closed), 0);
+  if (!is_read_only_member()) {
+    const Errno closed = co_await files_->CloseAbandoned();
+    env::Job(options_.jobs, kAbandonedJob).Report(ToJobStatus(closed), 0);
+  }
   if (on_demand_ != nullptr) {
     const Status started = co_await on_demand_->Start();
     KVFS_CO_RETURN_IF_ERROR(ToErrno(started));
@@ -174,7 +176,7 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     if (locks_ != nullptr) {
       lock_renewer_.Start();
     }
-    if (options_.orphan_grace_micros > 0) {
+    if (options_.orphan_grace_micros > 0 && !is_read_only_member()) {
       orphan_holder_.Start();
     }
     if (options_.sweep_micros > 0 && client_->info().realm.is_everything()) {
@@ -189,6 +191,10 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     co_await replica->SetBaseFinder(std::move(finder));
   }
   co_return 0;
+}
+
+bool VfsImpl::is_read_only_member() const {
+  return store_.local_replica != nullptr && store_.local_replica->is_read_only();
 }
 
 Task<void> VfsImpl::TakeNumbers() { (void)(co_await namespace_.AllocateInode()).ok(); }
@@ -243,6 +249,9 @@ Task<void> VfsImpl::FlushQuotas() {
 }
 
 Task<FsResult<bool>> VfsImpl::RunDueWork(bool is_forced) {
+  if (is_read_only_member()) {  // the other members run the same jobs, and send the results
+    co_return false;
+  }
   Errno joined;
   if (client_->derives_tree()) {
     joined = co_await derive::JoinLogsOf(&announcing_, files_->contents(), options_.files.machine);
@@ -296,7 +305,7 @@ Task<env::PassResult> VfsImpl::RunWork() {
     const Errno expired = co_await trash_.Expire();
     env::Job(options_.jobs, kTrashJob).Report(ToJobStatus(expired), Trash::kExpiryPauseMicros);
   }
-  if (options_.expires_history) {
+  if (options_.expires_history && !is_read_only_member()) {
     const Errno settled = co_await units_.Settle();
     env::Job(options_.jobs, kUnitsJob).Report(ToJobStatus(settled), options_.work_interval_micros);
     const Errno restored = co_await groups_.Run();
@@ -321,6 +330,9 @@ Task<env::PassResult> VfsImpl::RunWork() {
 }
 
 int64_t VfsImpl::TimeUntilWork(int64_t began_millis) {
+  if (is_read_only_member()) {
+    return env::kUntilWoken;
+  }
   const int64_t now = env_.clock->WallNanos() / 1'000'000;
   int64_t micros = trash_.is_on() ? Trash::kExpiryPauseMicros : env::kUntilWoken;
   const Result<int64_t> next = client_->NextWorkDue(began_millis);

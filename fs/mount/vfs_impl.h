@@ -230,6 +230,7 @@ class VfsImpl final : public Vfs {
   Task<Errno> WriteBackPages();
 
   // Numbers for new files are had from a majority only: some are, before the network breaks.
+  bool is_read_only_member() const;
   Task<void> TakeNumbers();
   // The periodic job: the work index, and access times.
   env::BackgroundJob::Spec WorkSpec();

@@ -72,6 +72,8 @@ class LocalReplica {
   // Returns 0 while all machines are reachable. Otherwise returns a number that stays the same for
   // as long as the same machines are unreachable.
   virtual uint64_t isolation() const = 0;
+  // Returns whether this machine is a read-only member, on which every commit fails.
+  virtual bool is_read_only() const = 0;
   // Returns for how long this machine has had no contact with any other, or 0.
   virtual int64_t offline_micros() const = 0;
   // Returns the nodes that are known to have the item's present version, in ascending order.

@@ -47,6 +47,7 @@ class JournalReplica final : public client::LocalReplica {
   bool IsAbsent(uint64_t node) const override;
   bool is_any_disk_full() const override { return shared_.progress->IsAnyFull(); }
   uint64_t isolation() const override;
+  bool is_read_only() const override { return shared_.is_read_only(); }
   int64_t offline_micros() const override;
   Task<Result<std::vector<uint64_t>>> HoldersOf(client::ItemKey key) override;
 

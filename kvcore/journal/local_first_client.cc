@@ -55,7 +55,8 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
   const std::function<bool()> is_warm = [&] { return shared.mode() != Mode::kCatchingUp; };
   (void)co_await shared.changed->Await(is_warm, options.warm_up_micros);
   // The first inode number takes round trips, or a second offline. No program should wait for it.
-  if (options.takes_inodes && (parts.reserve != nullptr || shared.progress->ReachesMajority())) {
+  if (options.takes_inodes && !shared.is_read_only() &&
+      (parts.reserve != nullptr || shared.progress->ReachesMajority())) {
     (void)(co_await trunk->client()->AllocateInode()).ok();  // the first create tries again
   }
   co_return std::make_unique<LocalFirstClient>(options, replicator, std::move(trunk));
@@ -367,6 +368,9 @@ Task<Result<bool>> LocalFirstClient::IsWhole(Bytes /*pk*/) {
 // ---- Commits ----
 
 Task<Result<uint64_t>> LocalFirstClient::AllocateInode() {
+  if (shared_.is_read_only()) {
+    co_return ReadOnlyMemberError();
+  }
   Result<uint64_t> ino = co_await trunk_->client()->AllocateInode();
   if (ino.ok() && shared_.mode() == Mode::kLocal) {
     unsent_.Add(*ino);
@@ -375,6 +379,9 @@ Task<Result<uint64_t>> LocalFirstClient::AllocateInode() {
 }
 
 Task<client::CommitResult> LocalFirstClient::Submit(client::Commit commit) {
+  if (shared_.is_read_only()) {
+    co_return FailedCommit(ReadOnlyMemberError());
+  }
   client::CommitResult result = co_await Route(&commit);
   if (result.status.ok() && shared_.caches()) {
     co_await replicator_->cache()->NoteCommit(&commit);
@@ -397,7 +404,7 @@ Task<client::CommitResult> LocalFirstClient::Route(client::Commit* commit) {
 }
 
 Task<Status> LocalFirstClient::Sync() {
-  if (shared_.mode() != Mode::kLocal) {
+  if (shared_.mode() != Mode::kLocal && !shared_.is_read_only()) {
     const Status synced = co_await trunk_->client()->Sync();
     KVFS_CO_RETURN_IF_ERROR(synced);
   }

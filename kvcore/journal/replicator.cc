@@ -36,7 +36,7 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
     : options_(options),
       parts_(std::move(parts)),
       changed_(parts_.clock, parts_.scheduler),
-      members_(parts_.placement, parts_.partition_bits),
+      members_(parts_.self, parts_.placement, parts_.partition_bits),
       history_(NewHistory()),
       journal_(RandomActor(parts_.random), {.self = parts_.self,
                                             .store = parts_.store,
@@ -201,7 +201,7 @@ env::BackgroundJob::Spec Replicator::ConnectorSpec() {
 
 Task<env::PassResult> Replicator::KeepConnected() {
   const auto members = members_.Get();
-  for (const env::NodeId member : members->nodes) {
+  for (const env::NodeId member : members->Receivers()) {
     stream_.Connect(member);
   }
   if (std::exchange(connected_layout_, members->voters.version) != members->voters.version) {
@@ -268,7 +268,9 @@ Task<Result<bool>> Replicator::RestateSalvage() {
   if (!journal_.has_salvage()) {
     co_return false;
   }
-  const Status restated = co_await journal_.RestateSalvage();
+  // A read-only member gets the records in which the others restate the same files.
+  const Status restated =
+      co_await journal_.RestateSalvage(/*only_discards=*/shared_.is_read_only());
   KVFS_CO_RETURN_IF_ERROR(restated);
   const Status synced = co_await syncer_.SyncNow();
   KVFS_CO_RETURN_IF_ERROR(synced);
@@ -647,6 +649,9 @@ Task<Status> Replicator::AwaitConversion() {
 
 Task<replication::CommitResult> Replicator::Append(const replication::Commit* commit,
                                                    MissingChunks missing, Author author) {
+  if (shared_.is_read_only()) {
+    co_return FailedCommit(ReadOnlyMemberError());
+  }
   co_await throttle_.Admit();
   replication::CommitResult result = co_await journal_.Append(commit, missing, author);
   if (!result.status.ok()) {

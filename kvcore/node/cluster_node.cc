@@ -83,7 +83,7 @@ void ClusterNode::SetPaused(bool is_paused) {
   if (is_paused && rpc_ != nullptr) {
     // Their replies are lost. After a short pause, the calls would run into their time-outs later,
     // and a peer that is there would count as gone.
-    for (const env::NodeId node : members()->nodes) {
+    for (const env::NodeId node : members()->Receivers()) {
       rpc_->GiveUp(node);
     }
   }
@@ -102,6 +102,7 @@ Task<Status> ClusterNode::Start(env::MessageBus* bus) {
     GossipOptions gossip = options_.gossip;
     gossip.jobs = &jobs_;
     gossip.longest_round_trip = [this] { return rpc_->LongestRoundTrip(); };
+    gossip.is_read_only = std::bind_front(&ClusterNode::IsReadOnly, this);
     KVFS_CO_ASSIGN_OR_RETURN(gossip_,
                              Gossip::Open(std::move(gossip), env, &store_, options_.addresses));
   }
@@ -218,6 +219,12 @@ std::vector<env::NodeId> ClusterNode::OtherNodes() const {
       }
     }
   }
+  return others;
+}
+
+std::vector<env::NodeId> ClusterNode::OtherWriters() const {
+  std::vector<env::NodeId> others = OtherNodes();
+  std::erase_if(others, std::bind_front(&ClusterNode::IsReadOnly, this));
   return others;
 }
 

@@ -176,6 +176,8 @@ class ClusterNode {
   replication::pb::TransfersReply Transfers() const;
   // Whose keys are let in; null where there are none. Once it is started.
   AccessKeeper* access() { return access_.get(); }
+  // Whether the node was invited with --read-only. Once it is started.
+  bool IsReadOnly(env::NodeId node) const { return access_ != nullptr && access_->IsReadOnly(node); }
   // As AccessKeeper::NodeNames; empty without keys.
   std::map<env::NodeId, std::string> NodeNames() const {
     return access_ == nullptr ? std::map<env::NodeId, std::string>() : access_->NodeNames();
@@ -221,6 +223,7 @@ class ClusterNode {
   bool IsAlive(env::NodeId node) const;
   // All that gossip knows of, members of the layout or not, but for those that have stopped.
   std::vector<env::NodeId> OtherNodes() const;
+  std::vector<env::NodeId> OtherWriters() const;  // those of them that are not read-only
   // It has some for their homes, and is asked for none, as it keeps no partition.
   bool HidesChunks() const;
   bool IsRemoved() const;  // or not yet added: it is in no layout in force

@@ -28,6 +28,7 @@ void ClusterNode::CreateLayoutKeeper() {
   layouts.before_force = [this](ring::RingView view) { return RequireRecovery(std::move(view)); };
   layouts.after_force = [this] { rebuilder_->Start(); };
   layouts.is_listed = [this] { return IsListed(); };
+  layouts.is_read_only = std::bind_front(&ClusterNode::IsReadOnly, this);
   keeper_ = std::make_unique<LayoutKeeper>(options_.agreement, options_.self, *kept_, layouts);
   keeper_->SetMayLearn(!is_new_ || options_.layouts_are_told);
   rpc_->OnNewerLayout([this](env::NodeId from) { keeper_->Seen(from); });
@@ -61,7 +62,7 @@ void ClusterNode::CreateReplica() {
                                                 .store = &store_,
                                                 .clock = env_.clock,
                                                 .scheduler = env_.scheduler,
-                                                .others = [this] { return OtherNodes(); },
+                                                .others = [this] { return OtherWriters(); },
                                                 .jobs = &jobs_});
   replication::HomeOptions home = options_.home;
   home.has_former_homes = [this](uint32_t partition) {
@@ -176,7 +177,7 @@ Status ClusterNode::StartAccess() {
         others.push_back(member.node);
       }
     }
-    for (const env::NodeId node : members()->nodes) {
+    for (const env::NodeId node : members()->Receivers()) {
       if (node != options_.self && std::ranges::count(others, node) == 0) {
         others.push_back(node);
       }
@@ -204,7 +205,9 @@ void ClusterNode::StartRouter() {
                    .members = [this] { return view(); },
                    .transfers =
                        [this](env::NodeId from) {
-                         former_homes_->NoteContact(from);
+                         if (!IsReadOnly(from)) {
+                           former_homes_->NoteContact(from);
+                         }
                          return Transfers();
                        },
                    .is_intact = [this] { return IsSound() && KeyDamage().ok(); }});

@@ -22,7 +22,7 @@ Task<Result<std::unique_ptr<journal::LocalFirstClient>>> OpenLocalFirstClient(
   parts.placement = node->hub_placement();
   parts.peers = node->peers();
   parts.nodes = [node] { return node->layouts()->Keepers(); };
-  parts.reserve = reserve;
+  parts.reserve = node->IsReadOnly(node->self()) ? nullptr : reserve;
   parts.clock = node->env().clock;
   parts.scheduler = node->env().scheduler;
   parts.random = node->env().random;

@@ -88,14 +88,14 @@ Task<Result<Bytes>> RequestRouter::Meter(env::NodeId from, Method method, Bytes 
 Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Bytes body) {
   replication::Realm realm;
   if (services_.access != nullptr) {
-    const auto allowed = services_.access->Check(from, method);
+    const auto allowed = services_.access->Check(from, method, body);
     if (!allowed.ok()) {
       return Ready(allowed.status());
     }
     realm = *allowed;
     realm.pk_tag = options_.pk_tag;
     if (method == Method::kAccess) {
-      return services_.access->Handle(std::move(body));
+      return services_.access->Handle(from, std::move(body));
     }
   }
   // With a derived tree only the journal frees chunks. A drop from before the conversion knows
@@ -194,6 +194,11 @@ Bytes RequestRouter::Members(const replication::Realm& realm) const {
   }
   if (const auto view = services_.members(); view != nullptr) {
     for (const auto& [node, status] : view->peers()) {
+      // A client takes any node that it knows for a proxy, and trusts what that forwards.
+      if (node != options_.self && services_.access != nullptr &&
+          services_.access->IsReadOnly(node)) {
+        continue;
+      }
       auto* const member = reply.add_members();
       member->set_node(node);
       member->set_address(status.peer.address);

@@ -79,6 +79,7 @@ Task<AdminResponse> AccessAdmin::Handle(AdminRequest request) {
       Describe(grant, key);
       key->set_is_suspended(!grant.is_removed);
     }
+    out->set_is_read_only(access->IsReadOnly(node_->self()));
     out->set_has_roster(node_->has_roster());
     out->set_removes_later(node_->journal()->is_enabled());
     co_return response;

@@ -51,6 +51,9 @@ std::vector<admin::NodeStatus> DescribeNamedNodes(node::ClusterNode* node,
     }
     for (admin::NodeStatus& line : lines) {
       line.set_is_listed(members->IsListed(line.node_id()));
+      line.set_is_read_only_member(members->IsReadOnly(line.node_id()));
+      line.set_refuses_admin(line.node_id() != node->self() &&
+                             (line.is_read_only_member() || members->IsReadOnly(node->self())));
       line.set_is_removed(removed.contains(line.node_id()));
       line.set_name(line.is_removed() ? removed.at(line.node_id()) : names[line.node_id()]);
     }

@@ -96,6 +96,16 @@ Result<std::optional<Grant>> PlaceOfKey(node::ClusterNode* node, const node::Acc
   return std::optional<Grant>();
 }
 
+// Without a roster, only the layout makes a member, and that gives it a vote.
+Status CheckCanAdmit(node::ClusterNode* node, bool is_read_only) {
+  if (is_read_only && !node->has_roster()) {
+    return Status::InvalidArgument(
+        "a read-only machine needs local-first mounts in one datacentre; give a client a key with "
+        "`kvfs-admin keys add --read-only` instead");
+  }
+  return Status::Ok();
+}
+
 int64_t GuestUntilMillis(const IssuedInvitation& issued) {
   const bool has_ended = issued.ended_millis() != 0;
   return (has_ended ? issued.ended_millis() : issued.expires_millis()) + kGuestGraceMillis;
@@ -124,6 +134,7 @@ Task<Result<admin::TokensResponse>> InvitationAdmin::ListOrRevoke(admin::TokensR
         admin::TokensResponse::Token* const token = response.add_tokens();
         token->set_id(Bytes(rows->key().substr(InvitationPrefix().size(), kIdDigits)));
         token->set_expires_millis(issued.expires_millis());
+        token->set_is_read_only(issued.is_read_only());
         issued.set_expires_millis(0);  // so that setting the clock back does not revive it
         issued.set_ended_millis(NowMillis());
         revocations.push_back(replication::WriteOf(Bytes(rows->key()), issued.SerializeAsString()));
@@ -148,7 +159,7 @@ Task<AdminResponse> InvitationAdmin::Handle(AdminRequest request) {
     *response.mutable_tokens() = *tokens;
     co_return response;
   }
-  const auto invitation = co_await Issue(request.invite().lifetime_seconds());
+  const auto invitation = co_await Issue(request.invite());
   if (!invitation.ok()) {
     co_return ErrorResponse(invitation.status());
   }
@@ -156,12 +167,17 @@ Task<AdminResponse> InvitationAdmin::Handle(AdminRequest request) {
   co_return response;
 }
 
-Task<Result<admin::Invitation>> InvitationAdmin::Issue(uint32_t lifetime_seconds) {
+Task<Result<admin::Invitation>> InvitationAdmin::Issue(admin::InviteRequest request) {
+  const uint32_t lifetime_seconds = request.lifetime_seconds();
   if (node_->access() == nullptr) {
     co_return Status::InvalidArgument(
         "this cluster does not use keys, so it needs no invitation; add a machine with `kvfs mount "
         "--listen HOST:PORT --join HOST:PORT --insecure MOUNTPOINT`");
   }
+  if (node_->IsReadOnly(node_->self())) {
+    co_return journal::ReadOnlyMemberError();
+  }
+  KVFS_CO_RETURN_IF_ERROR(CheckCanAdmit(node_, request.is_read_only()));
   if (lifetime_seconds < 1 || lifetime_seconds > kMaxLifetimeSeconds) {
     co_return Status::InvalidArgument("an invitation can last from 1 second to 30 days");
   }
@@ -173,9 +189,11 @@ Task<Result<admin::Invitation>> InvitationAdmin::Issue(uint32_t lifetime_seconds
   admin::Invitation invitation = parts_.describe_node(key);
   invitation.set_node_id(node_->self());
   invitation.set_code(code);
+  invitation.set_is_read_only(request.is_read_only());
   KVFS_CO_RETURN_IF_ERROR(EraseOldInvitations(node_->store(), NowMillis()));
   IssuedInvitation issued;
   issued.set_expires_millis(NowMillis() + int64_t{lifetime_seconds} * 1000);
+  issued.set_is_read_only(request.is_read_only());
   const Status saved = co_await Save(WritesOf(key, issued));
   KVFS_CO_RETURN_IF_ERROR(saved);
   co_return invitation;
@@ -242,7 +260,10 @@ Task<Result<InvitationAdmin::Placed>> InvitationAdmin::Place(Grant grant) {
   const std::vector<Grant> allowed = node_->access()->Allowed();
   const auto namesake = std::ranges::find_if(
       allowed, [&](const Grant& other) { return other.node != 0 && other.name == grant.name; });
-  const env::NodeId former = namesake == allowed.end() ? 0 : namesake->node;
+  // A read-only machine must not remove another by taking its name, and no majority waits for one.
+  const bool may_replace =
+      namesake != allowed.end() && !grant.is_read_only && !namesake->is_read_only;
+  const env::NodeId former = may_replace ? namesake->node : 0;
   const std::set<env::NodeId> voters = VotersOf(node_);
   std::set<env::NodeId> nodes = voters;
   if (former != 0) {
@@ -320,9 +341,16 @@ Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
   std::ranges::copy(request.public_key(), grant.key.begin());
   grant.role = node::Role::kNode;
   grant.name = request.name();
+  grant.is_read_only = issued.is_read_only();
+  KVFS_CO_RETURN_IF_ERROR(CheckCanAdmit(node_, grant.is_read_only));
   grant.storage = request.is_thin() ? journal::Storage::kThin : journal::Storage::kFilling;
   // A join that was interrupted presents its key again, also with another token.
   KVFS_CO_ASSIGN_OR_RETURN(const std::optional<Grant> admitted, PlaceOfKey(node_, grant.key));
+  if (admitted.has_value() && admitted->is_read_only != grant.is_read_only) {
+    co_return Status::InvalidArgument("this machine has joined before with other rights, as " +
+                                      admitted->name + "; run `kvfs remove " + admitted->name +
+                                      "` on the inviting machine first");
+  }
   Placed placed{.grant = admitted.value_or(grant), .replaced = std::nullopt};
   if (!admitted.has_value()) {
     KVFS_CO_ASSIGN_OR_RETURN(placed, co_await Place(grant));
@@ -347,11 +375,13 @@ Task<Result<Bytes>> InvitationAdmin::Redeem(Bytes body) {
   admin::RedeemResponse response;
   response.set_has_replaced(issued.has_replaced());
   for (const Grant& other : node_->access()->Allowed()) {
-    if (other.node != 0) {
+    // The keys of other read-only members come with the roster, and so never without their mark.
+    if (other.node != 0 && (!other.is_read_only || other.key == grant.key)) {
       admin::Key* const listed = response.add_nodes();
       listed->set_public_key(Bytes(AsBytes(other.key)));
       listed->set_node_id(other.node);
       listed->set_name(other.name);
+      listed->set_read_only(other.is_read_only);
     }
   }
   if (!std::ranges::contains(response.nodes(), request.public_key(), &admin::Key::public_key)) {

@@ -46,7 +46,7 @@ class InvitationAdmin final : public AdminHandler {
   Task<Result<Bytes>> Redeem(Bytes body);
 
  private:
-  Task<Result<admin::Invitation>> Issue(uint32_t lifetime_seconds);
+  Task<Result<admin::Invitation>> Issue(admin::InviteRequest request);
   Task<Result<admin::TokensResponse>> ListOrRevoke(admin::TokensRequest request);
   // Fails unless the machine with `public_key`, or with none any new machine, may use the code.
   Result<node::pb::IssuedInvitation> FindUsable(ByteView code, const Bytes& public_key) const;

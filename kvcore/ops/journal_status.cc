@@ -26,6 +26,7 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
     }
   }
   status.set_has_majority(journal.shared().progress->ReachesMajority());
+  status.set_is_read_only(members->IsReadOnly(node->self()));
   status.set_is_paused(node->is_paused());
   status.set_unmerged_changes(summary.unmerged);
   if (const auto [done, total] = summary.conversion; total > 0) {
@@ -37,6 +38,7 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
     admin::JournalPeer* const peer = status.add_peers();
     peer->set_node_id(lag.node);
     peer->set_name(names[lag.node]);
+    peer->set_is_read_only(members->IsReadOnly(lag.node));
     peer->set_is_reachable(lag.is_reachable);
     peer->set_behind_changes(lag.behind.changes);
     peer->set_behind_bytes(lag.behind.bytes);

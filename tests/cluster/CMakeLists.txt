@@ -99,6 +99,7 @@ kvfs_cluster_test(flapping        PROCESSORS 1 COST 40 TIMEOUT 600 FILE partitio
 kvfs_cluster_test(promises        PROCESSORS 2 COST 20 TIMEOUT 600)
 kvfs_cluster_test(remembering     PROCESSORS 2 COST 20 TIMEOUT 600)
 kvfs_cluster_test(removing        PROCESSORS 1 COST 30 TIMEOUT 600)
+kvfs_cluster_test(read_only       PROCESSORS 1 COST 30 TIMEOUT 600)
 kvfs_cluster_test(adding          PROCESSORS 2 COST 30 TIMEOUT 600)
 kvfs_cluster_test(deleted_before  PROCESSORS 2 COST 40 TIMEOUT 900)
 kvfs_cluster_test(reshaping       PROCESSORS 2 COST 25 TIMEOUT 600)

@@ -82,8 +82,12 @@ bool ParseLabelledKey(const std::vector<TextLine>& lines, std::string_view label
   });
 }
 
-Status AddLine(const std::vector<std::string_view>& words, Security* security) {
+Status AddLine(std::vector<std::string_view> words, Security* security) {
   node::Grant grant;
+  if (!words.empty() && EqualsIgnoringCase(words[0], kReadOnlyWord)) {
+    grant.is_read_only = true;
+    words.erase(words.begin());
+  }
   if (words.size() < 2 || !ParseKeyText(words[1], &grant.key)) {
     return Status::InvalidArgument(
         "must be 'NODE KEY', 'client KEY' or 'admin KEY', where KEY has 64 hexadecimal digits");
@@ -110,6 +114,9 @@ Status AddLine(const std::vector<std::string_view>& words, Security* security) {
     if (!security->nodes.emplace(grant.node, grant.key).second) {
       return Status::InvalidArgument("lists node " + std::to_string(grant.node) + " a second time");
     }
+  }
+  if (grant.is_read_only && grant.role == node::Role::kAdmin) {
+    return Status::InvalidArgument("is for an admin, whose key cannot be read-only");
   }
   for (const node::Grant& other : security->allowed) {
     if (other.key == grant.key) {

@@ -16,6 +16,9 @@
 
 namespace kvfs::tools {
 
+// May stand before a line of an allow file.
+inline constexpr char kReadOnlyWord[] = "read-only";
+
 struct Security {
   std::shared_ptr<const transport::KeyPair> keys;     // null: nothing is authenticated
   std::vector<node::Grant> allowed;                   // who is let in

@@ -27,6 +27,7 @@ class BusAddressBook final : public node::AddressBook {
     has_keys_ = has_keys;
     seeds_ = std::move(seeds);
     keys_ = KeysOfNodes(allowed);
+    MarkReadOnly(allowed);
   }
 
   static std::map<transport::PublicKey, env::NodeId> ForBus(
@@ -42,6 +43,7 @@ class BusAddressBook final : public node::AddressBook {
 
   // Who is let in from now on.
   void SetAllowed(const std::vector<node::Grant>& allowed) {
+    MarkReadOnly(allowed);
     bus_->SetAllowed(ForBus(allowed));
     std::map<transport::PublicKey, int64_t> guests;
     for (const node::Grant& grant : allowed) {
@@ -90,6 +92,14 @@ class BusAddressBook final : public node::AddressBook {
   }
 
  private:
+  void MarkReadOnly(const std::vector<node::Grant>& allowed) {
+    for (const node::Grant& grant : allowed) {
+      if (grant.role == node::Role::kNode && grant.is_read_only) {
+        bus_->MarkReadOnly(grant.node);
+      }
+    }
+  }
+
   // One whose key is not known, or was taken back, is not spoken to.
   void Reach(env::NodeId node, const std::string& address) {
     if (const auto key = KeyOf(node)) {

@@ -180,7 +180,10 @@ void PeerSaver::Look() {
   std::string text = fmt::format("{}\n{}\n{}\n", node_->self(), identity->cluster_uid, list);
   if (node_->access() != nullptr) {
     for (const node::Grant& grant : node_->access()->Allowed()) {
-      text += grant.node == 0 ? "" : fmt::format("{} {}\n", grant.node, KeyText(grant.key));
+      // A rebuilt store gets the keys of read-only members with the roster, which has their marks.
+      if (grant.node != 0 && !grant.is_read_only) {
+        text += fmt::format("{} {}\n", grant.node, KeyText(grant.key));
+      }
     }
   }
   if (text != saved_peers_ &&

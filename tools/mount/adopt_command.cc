@@ -106,6 +106,11 @@ class Adoption {
       KVFS_ASSIGN_OR_RETURN(invitation_, ReadInvitation(flags_.token));
       flags_.token = EncodeToken(invitation_);
     }
+    if (invitation_.is_read_only()) {
+      return Status::InvalidArgument(
+          "the token is read-only, so this machine cannot add its files to the folder; join into a "
+          "new directory, without --adopt. The token is still valid");
+    }
     for (const std::string& list : flags_.option_lists) {
       KVFS_RETURN_IF_ERROR(ParseMountOptions(list, &options_));
     }

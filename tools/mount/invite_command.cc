@@ -255,6 +255,7 @@ Result<std::string> Invite(const InviteFlags& flags) {
   }
   ops::AdminRequest request;
   request.mutable_invite()->set_lifetime_seconds(flags.lifetime_seconds);
+  request.mutable_invite()->set_is_read_only(flags.is_read_only);
   KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(data_directory, request));
   std::string token = EncodeToken(response.invite());
   KVFS_RETURN_IF_ERROR(DecodeToken(token).status());

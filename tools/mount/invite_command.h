@@ -12,6 +12,7 @@ namespace kvfs::tools {
 struct InviteFlags {
   std::string mountpoint;  // empty: the only kvfs mount
   uint32_t lifetime_seconds = 3600;
+  bool is_read_only = false;
   // These three apply only to a standalone mount, and may be empty.
   std::string name;
   std::string listen;

@@ -288,6 +288,11 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
   } else {
     KVFS_RETURN_IF_ERROR(CheckCanMakeDirectory(data_directory));
   }
+  if (invitation.is_read_only() && !former->place.empty()) {
+    return Status::InvalidArgument(
+        "the token is read-only, so the files in the store " + data_directory +
+        " could not be added to the folder; join into a new directory. The token is still valid");
+  }
   KVFS_ASSIGN_OR_RETURN(settings.listen, ChooseListenAddress(options.listen, data_directory));
   admin::RedeemRequest request;
   request.set_code(invitation.code());
@@ -301,7 +306,9 @@ Result<node::Grant> Enrol(const JoinFlags& flags, const admin::Invitation& invit
     std::copy_n(key.public_key().begin(), std::min(key.public_key().size(), grant.key.size()),
                 grant.key.begin());
     grant.node = key.node_id();
+    grant.role = node::Role::kNode;
     grant.name = key.name();
+    grant.is_read_only = key.read_only();
     self = grant.key == settings.keys.public_key ? grant : self;
   }
   if (response.has_replaced()) {
@@ -369,8 +376,8 @@ bool AwaitCopy(const std::string& data_directory, uint64_t self) {
         continue;
       }
       // With a majority, the machine gets its vote at once, and its content in bulk.
-      const bool awaits_vote =
-          state.has_majority() && (node.in_transition() || node.partitions() == 0);
+      const bool awaits_vote = !state.is_read_only() && state.has_majority() &&
+                               (node.in_transition() || node.partitions() == 0);
       if (state.mode() == "local" && !awaits_vote) {
         line.Clear();
         return state.filling() == admin::JournalStatus::NOT_FILLING;
@@ -526,14 +533,14 @@ Status Join(const JoinFlags& flags) {
   // From here on a second run finds the store in the cluster, and does not ask for a place.
   KVFS_RETURN_IF_ERROR(key.Forget());
   PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + "); " +
-            places.mountpoint + " is mounted");
+            places.mountpoint + (self.is_read_only ? " is mounted read-only" : " is mounted"));
   if (is_placed) {
     PrintLine("its store is in " + places.data_directory);
   }
   EnableIfPossible(places.mountpoint, flags.enables);
   std::fflush(stdout);
   FollowCopy(places.data_directory, self.node);
-  if (access(places.mountpoint.c_str(), W_OK) != 0 && errno == EACCES) {
+  if (!self.is_read_only && access(places.mountpoint.c_str(), W_OK) != 0 && errno == EACCES) {
     PrintError("kvfs join",
                "you cannot write to " + places.mountpoint +
                    ". If its owner is your account on the other machine, add the option "

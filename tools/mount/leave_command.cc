@@ -88,8 +88,8 @@ Result<bool> TryHandOver(const std::string& data_directory) {
         "add --force");
   }
   return std::ranges::any_of(journal.peers(), [&cache](const admin::JournalPeer& peer) {
-    return peer.is_reachable() && peer.behind_changes() == 0 && !peer.lacks_content() &&
-           !std::ranges::contains(cache.thin_nodes(), peer.node_id());
+    return !peer.is_read_only() && peer.is_reachable() && peer.behind_changes() == 0 &&
+           !peer.lacks_content() && !std::ranges::contains(cache.thin_nodes(), peer.node_id());
   });
 }
 
@@ -201,6 +201,11 @@ Status CopyAndResign(const Departure& departure) {
   const Status copied = CopyOut(departure);
   KVFS_RETURN_IF_ERROR(PauseForCopy(hidden.data_directory, false));
   KVFS_RETURN_IF_ERROR(copied);
+  if (key->read_only()) {  // it has nothing to hand over, and may remove nobody
+    PrintLine("run `kvfs remove " + key->name() +
+              "` on another machine, which otherwise keeps its changes for this one");
+    return Status::Ok();
+  }
   if (departure.was_connected) {
     AwaitFullMachine(hidden.data_directory);
   }
@@ -255,13 +260,14 @@ Status BeginDeparture(const std::string& folder, Departure* departure) {
                                    "and see `kvfs-admin leave --help`");
   }
   KVFS_ASSIGN_OR_RETURN(const auto key, OwnKeyAmongOthers(store));
-  const Status handed = key.has_value() ? HandOver(store) : Status::Ok();
+  const bool hands_over = key.has_value() && !key->read_only();
+  const Status handed = hands_over ? HandOver(store) : Status::Ok();
   if (!departure->force) {
     KVFS_RETURN_IF_ERROR(handed);
     KVFS_RETURN_IF_ERROR(CheckNothingStranded(store));
   }
   departure->was_connected = handed.ok();
-  if (departure->force && !(key.has_value() && handed.ok())) {
+  if (departure->force && !(hands_over && handed.ok())) {
     const Result<bool> reaches = ReachesFullMachine(store);
     departure->can_fetch = reaches.ok() && *reaches;
   }

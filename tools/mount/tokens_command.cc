@@ -57,11 +57,13 @@ Status TokensCommand(const TokensFlags& flags) {
   nlohmann::json listed = nlohmann::json::array();
   std::string text = tokens.empty() ? "This machine has no unused tokens.\n" : "";
   for (const auto& token : tokens) {
-    listed.push_back({{"id", token.id()}, {"expires_millis", token.expires_millis()}});
+    listed.push_back({{"id", token.id()},
+                      {"expires_millis", token.expires_millis()},
+                      {"read_only", token.is_read_only()}});
     text += token.id() +
             (wanted->has_revoke() ? "  revoked"
                                   : "  expires " + LocalTimeText(token.expires_millis())) +
-            "\n";
+            (token.is_read_only() ? "  read-only\n" : "\n");
   }
   if (flags.json) {
     PrintJson({{wanted->has_revoke() ? "revoked" : "tokens", listed}});

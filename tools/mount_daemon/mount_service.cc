@@ -163,6 +163,10 @@ class MountServiceImpl final : public MountService {
       own.is_paused = options_.local_first && IsPaused(places_.data_directory);
       KVFS_ASSIGN_OR_RETURN(own_node_, OpenStoreOf(places_, circumstances_.again,
                                                    [&] { return NodeService::Start(own); }));
+      if (own_node_->cluster_node()->IsReadOnly(own_node_->node())) {  // whatever the options say
+        options_.read_only = true;
+        options_.fuse.has_local_locks = true;
+      }
       peers.push_back({own_node_->node(), own_node_->local_address()});
       if (const Status sealed = SealMachineKey(places_.data_directory, options_); !sealed.ok()) {
         spdlog::warn("{}; the next mount tries again", sealed.message());
@@ -688,7 +692,7 @@ class MountServiceImpl final : public MountService {
   }
 
   const MountPlaces places_;
-  const MountOptions options_;
+  MountOptions options_;  // constant once the node has started
   const Circumstances circumstances_;
   std::atomic<bool> has_started_{false};
   env::posix::PosixEnv env_;

@@ -176,6 +176,10 @@ Task<Status> FullMembers::ConfirmAt(env::NodeId node, const Puts* puts) {
 
 Task<Status> FullMembers::Confirm(const Puts* puts) {
   const std::vector<env::NodeId> nodes = Reachable();
+  // The others neither count on a read-only member's copy, nor take a chunk from it.
+  if (shared_.is_read_only()) {
+    co_return nodes.empty() ? LackedBy(0) : Status::Ok();
+  }
   size_t confirmed = 0;
   size_t lacking = 0;
   Status worst;

@@ -130,8 +130,9 @@ class Journal {
   // Whether the tree may lack the content of a file that a record here has kept alive. No chunk
   // may be dropped meanwhile.
   bool has_salvage() const { return has_salvage_; }
-  // Appends the records that state that content again, once the tree is current. Does not sync.
-  Task<Status> RestateSalvage();
+  // Appends the records that state that content again, once the tree is current, or with
+  // `only_discards` forgets it. Does not sync.
+  Task<Status> RestateSalvage(bool only_discards);
   // Changes with each new content job.
   uint64_t content_job_count() const { return content_job_count_; }
   void NoteContentJobs() { ++content_job_count_; }
@@ -187,7 +188,7 @@ class Journal {
   Status KeepSalvage();
   // Handles the first salvage from `*key` on, and sets `*key` to its key. Clears has_salvage() if
   // there is none.
-  Status RestateNext(Bytes* key);
+  Status RestateNext(Bytes* key, bool only_discards);
   // Returns the next record of this actor, without changes.
   pb::Record NewRecord() const { return NewRecord({actor_, own_records() + 1}); }
   pb::Record NewRecord(const Dot& dot) const;

@@ -182,20 +182,20 @@ Status Journal::KeepSalvage() {
   }
 }
 
-Task<Status> Journal::RestateSalvage() {
+Task<Status> Journal::RestateSalvage(bool only_discards) {
   Bytes key = TablePrefix(Table::kSalvage);
   while (has_salvage_ && is_tree_current()) {
     const auto guard = co_await write_lock_.Lock();
     const Status finished = co_await FinishLocked();
     KVFS_CO_RETURN_IF_ERROR(finished);
     if (is_tree_current()) {
-      KVFS_CO_RETURN_IF_ERROR(RestateNext(&key));
+      KVFS_CO_RETURN_IF_ERROR(RestateNext(&key, only_discards));
     }
   }
   co_return Status::Ok();
 }
 
-Status Journal::RestateNext(Bytes* key) {
+Status Journal::RestateNext(Bytes* key, bool only_discards) {
   const Bytes table = TablePrefix(Table::kSalvage);
   const auto rows = store_->Scan(*key, replication::PrefixEnd(table));
   if (!rows->Valid()) {
@@ -208,7 +208,7 @@ Status Journal::RestateNext(Bytes* key) {
   *key = Bytes(rows->key());
   pb::Record record = NewRecord();
   KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRestatement(rows->value(), &record));
-  if (record.facts().empty()) {
+  if (only_discards || record.facts().empty()) {
     return store_->Apply({replication::WriteOf(*key, std::nullopt)}, {}).status();
   }
   plan.writes.push_back(replication::WriteOf(*key, std::nullopt));

@@ -71,7 +71,7 @@ std::vector<PeerLag> LagMeter::Measure() const {
   const Journal::Extent extent = shared_.journal->extent();
   const auto members = shared_.members->Get();
   std::vector<PeerLag> lags;
-  for (const env::NodeId node : members->nodes) {
+  for (const env::NodeId node : members->Receivers()) {
     if (node == shared_.self()) {
       continue;
     }
@@ -79,7 +79,7 @@ std::vector<PeerLag> LagMeter::Measure() const {
     PeerLag lag{.node = node,
                 .is_reachable = shared_.progress->IsReachable(node),
                 .behind = LagBetween(shared_.journal->store(), extent.applied, held),
-                .ahead = Distance(held, extent.applied),
+                .ahead = members->IsReadOnly(node) ? 0 : Distance(held, extent.applied),
                 .last_seen_millis = shared_.progress->LastReportOf(node)};
     if (!lag.is_reachable && lag.behind.changes > 0) {
       const Result<uint64_t> queued = QueuedDropBytes(shared_.journal->store());
@@ -132,7 +132,7 @@ Status LagMeter::Update() {
   std::vector<replication::StoreWrite> writes;
   Counts seen_by_node;
   bool has_news = false;
-  for (const env::NodeId node : members->nodes) {
+  for (const env::NodeId node : members->Receivers()) {
     const Bytes key = NumberKey(Table::kPeer, node);
     const Counts durable = Ahead(shared_.progress->OfPeer(node, Stage::kDurable), extent.floor);
     KVFS_ASSIGN_OR_RETURN(const Counts saved, ReadFrontier(store, key));
@@ -161,7 +161,7 @@ Status LagMeter::Update() {
 Status LagMeter::Load() {
   replication::LocalStore* const store = shared_.journal->store();
   const auto members = shared_.members->Get();
-  for (const env::NodeId node : members->nodes) {
+  for (const env::NodeId node : members->Receivers()) {
     KVFS_ASSIGN_OR_RETURN(Frontier saved, ReadFrontier(store, NumberKey(Table::kPeer, node)));
     shared_.progress->Remember(node, std::move(saved));
   }

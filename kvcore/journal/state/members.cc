@@ -64,13 +64,26 @@ void SetStorage(env::NodeId node, Storage storage, MemberSet* members) {
 
 }  // namespace
 
-MemberSet ReadMembers(const replication::Placement& placement, uint32_t partitions, Roster roster) {
+std::vector<env::NodeId> MemberSet::Receivers() const {
+  std::vector<env::NodeId> all = nodes;
+  all.insert(all.end(), readers.begin(), readers.end());
+  return all;
+}
+
+MemberSet ReadMembers(env::NodeId self, const replication::Placement& placement,
+                      uint32_t partitions, Roster roster) {
   MemberSet members = ReadVoters(placement, partitions);
   const std::vector<env::NodeId> full_by_layout = members.content.homes;
   std::set<env::NodeId> nodes(members.voters.homes.begin(), members.voters.homes.end());
   for (const auto& [node, storage] : roster.listed) {
-    nodes.insert(node);
-    SetStorage(node, storage, &members);
+    if (node != self && roster.IsReadOnly(node)) {
+      members.readers.push_back(node);
+      nodes.erase(node);
+      SetStorage(node, Storage::kUnlisted, &members);
+    } else {
+      nodes.insert(node);
+      SetStorage(node, storage, &members);
+    }
   }
   for (const auto& [node, millis] : roster.removed) {
     nodes.erase(node);
@@ -103,8 +116,8 @@ std::shared_ptr<const MemberSet> Members::Get() const {
   const std::lock_guard lock(mutex_);
   // A set that was read while the layout changed is a mixture of two, and is read again.
   while (cached_ == nullptr || cached_->voters.version != placement_->Version()) {
-    cached_ =
-        std::make_shared<const MemberSet>(ReadMembers(*placement_, partition_count(), roster_));
+    cached_ = std::make_shared<const MemberSet>(
+        ReadMembers(self_, *placement_, partition_count(), roster_));
   }
   return cached_;
 }

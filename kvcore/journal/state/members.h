@@ -14,7 +14,10 @@
 namespace kvfs::journal {
 
 struct MemberSet {
-  std::vector<env::NodeId> nodes;  // in ascending order
+  // In ascending order. Read-only members other than this node are only in `readers`, so no
+  // decision rests on them unless it names them.
+  std::vector<env::NodeId> nodes;
+  std::vector<env::NodeId> readers;
   // The nodes that count towards majorities. During a layout change it has the sets of both
   // layouts.
   replication::Electorate voters;
@@ -26,6 +29,9 @@ struct MemberSet {
   std::set<env::NodeId> thin;       // by the roster, or else in any layout in force
 
   bool Includes(env::NodeId node) const { return std::ranges::binary_search(nodes, node); }
+  bool IsReadOnly(env::NodeId node) const { return roster.IsReadOnly(node); }
+  // Returns the members that are to get every record: `nodes`, and then `readers`.
+  std::vector<env::NodeId> Receivers() const;
   bool IsListed(env::NodeId node) const { return roster.listed.contains(node); }
   // Whether the node has voted before the present layout change, and so has a replica of the trunk.
   bool HasTrunk(env::NodeId node) const { return std::ranges::contains(voters.sets.front(), node); }
@@ -43,13 +49,14 @@ struct MemberSet {
   bool has_partial_copies() const { return !thin.empty() || !filling.empty(); }
 };
 
-// Returns the members by the layouts in force and the roster.
-MemberSet ReadMembers(const replication::Placement& placement, uint32_t partitions, Roster roster);
+// Returns the members by the layouts in force and the roster, as the node `self` counts them.
+MemberSet ReadMembers(env::NodeId self, const replication::Placement& placement,
+                      uint32_t partitions, Roster roster);
 
 class Members {
  public:
-  Members(const replication::Placement* placement, uint32_t partition_bits)
-      : placement_(placement), partition_bits_(partition_bits) {}
+  Members(env::NodeId self, const replication::Placement* placement, uint32_t partition_bits)
+      : self_(self), placement_(placement), partition_bits_(partition_bits) {}
 
   // Returns the same pointer until the layouts or the roster change.
   std::shared_ptr<const MemberSet> Get() const;
@@ -62,6 +69,7 @@ class Members {
   uint32_t partition_count() const { return uint32_t{1} << partition_bits_; }
 
  private:
+  const env::NodeId self_;
   const replication::Placement* const placement_;
   const uint32_t partition_bits_;
   mutable std::mutex mutex_;  // guards the rest

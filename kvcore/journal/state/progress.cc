@@ -12,6 +12,24 @@ constexpr auto kDurableStage = static_cast<size_t>(Stage::kDurable);
 constexpr auto kMergedStage = static_cast<size_t>(Stage::kMerged);
 constexpr auto kFloorStage = static_cast<size_t>(Stage::kFloor);
 
+// Returns the part of a report that is about its sender's own disk. The rest would let a read-only
+// member settle records, count them as merged, or speak for other members.
+pb::ProgressReport OwnPartOf(const pb::ProgressReport& report) {
+  pb::ProgressReport own;
+  own.set_session(report.session());
+  own.set_base(report.base());
+  own.set_version(report.version());
+  own.set_known_session(report.known_session());
+  own.set_known_version(report.known_version());
+  own.set_lacks_content(report.lacks_content());
+  for (const pb::ActorProgress& row : report.actors()) {
+    pb::ActorProgress* const kept = own.add_actors();
+    kept->set_actor(row.actor());
+    kept->set_durable(row.durable());
+  }
+  return own;
+}
+
 }  // namespace
 
 Frontier Progress::Own(Stage stage) const {
@@ -77,7 +95,7 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
   pb::ProgressReport report;
   pb::ProgressReport::Links* const links = report.mutable_links();
   const auto members = members_->Get();
-  for (const env::NodeId node : members->nodes) {
+  for (const env::NodeId node : members->Receivers()) {
     if (node != self_ && node != peer && !IsConnected(node)) {
       links->add_unreachable(node);
     }
@@ -118,7 +136,10 @@ pb::ProgressReport Progress::ReportFor(env::NodeId peer) {
   return report;
 }
 
-bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
+bool Progress::Take(env::NodeId peer, const pb::ProgressReport& told) {
+  const bool is_reader = members_->Get()->IsReadOnly(peer);
+  const pb::ProgressReport own_part = is_reader ? OwnPartOf(told) : pb::ProgressReport();
+  const pb::ProgressReport& report = is_reader ? own_part : told;
   bool has_changed = false;
   bool is_whole = false;
   {
@@ -132,9 +153,11 @@ bool Progress::Take(env::NodeId peer, const pb::ProgressReport& report) {
     known.acknowledged = report.known_session() == session_ ? report.known_version() : 0;
     known.store_id = std::max(known.store_id, report.store_id());
     known.reported_millis = clock_->WallNanos() / 1'000'000;
-    contact_micros_ = clock_->MonotonicMicros();
-    const auto& unreachable = report.links().unreachable();
-    has_changed |= links_.Take(peer, {unreachable.begin(), unreachable.end()});
+    if (!is_reader) {
+      contact_micros_ = clock_->MonotonicMicros();
+      const auto& unreachable = report.links().unreachable();
+      has_changed |= links_.Take(peer, {unreachable.begin(), unreachable.end()});
+    }
     // A report is a delta, and is of use only if this node has the version that it builds on.
     is_whole = report.base() <= known.version;
     if (is_whole && report.version() > known.version) {
@@ -216,14 +239,17 @@ bool Progress::LacksContent(env::NodeId peer) const {
 }
 
 void Progress::SetReachable(env::NodeId peer, bool is_reachable) {
+  const bool is_reader = members_->Get()->IsReadOnly(peer);
   {
     const std::lock_guard lock(mutex_);
     if (std::exchange(peers_[peer].is_reachable, is_reachable) == is_reachable) {
       return;
     }
-    ++connectivity_;
     acknowledged_in_ = ++version_;  // the other peers also choose primaries by it
-    contact_micros_ = clock_->MonotonicMicros();
+    if (!is_reader) {
+      ++connectivity_;
+      contact_micros_ = clock_->MonotonicMicros();
+    }
   }
   on_change_();
 }
@@ -347,9 +373,11 @@ std::optional<int64_t> Progress::AloneSince() const {
   if (ReachesMajority()) {
     return std::nullopt;
   }
+  const auto members = members_->Get();
   const std::lock_guard lock(mutex_);
-  const bool has_peer =
-      std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.is_reachable; });
+  const bool has_peer = std::ranges::any_of(peers_, [&members](const auto& peer) {
+    return peer.second.is_reachable && !members->IsReadOnly(peer.first);
+  });
   return has_peer ? std::nullopt : std::optional(contact_micros_);
 }
 
@@ -383,7 +411,7 @@ std::vector<uint64_t> Progress::LiveActors(env::NodeId except) const {
   std::vector<uint64_t> actors;
   for (const auto& [node, peer] : peers_) {
     if (node != except && peer.is_reachable && !peer.is_stalled && peer.forwarder != except &&
-        !(members->Caches(self_) && members->Caches(node))) {
+        !members->IsReadOnly(node) && !(members->Caches(self_) && members->Caches(node))) {
       actors.push_back(peer.session);
     }
   }

@@ -61,8 +61,9 @@ class Progress {
   // ---- Exchange ----
 
   pb::ProgressReport ReportFor(env::NodeId peer);
-  // Returns false if the report is a delta to a table that this node does not have.
-  bool Take(env::NodeId peer, const pb::ProgressReport& report);
+  // Returns false if the report is a delta to a table that this node does not have. Of a read-only
+  // member it takes only what that says it has.
+  bool Take(env::NodeId peer, const pb::ProgressReport& told);
   bool HasNewsFor(env::NodeId peer) const;
   // Counts a request of the peer. Both return how many it has sent.
   uint64_t CountRequest(env::NodeId peer);
@@ -105,7 +106,8 @@ class Progress {
   std::vector<env::NodeId> ReachableMembers() const;
   bool ReachesMajority() const;
   bool ReachesAll() const;
-  // The monotonic time since which no node has been reachable or has reported, if that is so.
+  // The monotonic time since which no node that may write has been reachable or has reported, if
+  // that is so.
   std::optional<int64_t> AloneSince() const;
   // As in LinkTable.
   std::vector<env::NodeId> HubsFirst(std::vector<env::NodeId> members) const;
@@ -115,7 +117,7 @@ class Progress {
   uint64_t ActorOf(env::NodeId peer) const;
   // Returns the actors of the peers other than `except` whose records do not come from that one.
   std::vector<uint64_t> LiveActors(env::NodeId except) const;
-  // Changes whenever a peer becomes reachable or unreachable. Never 0.
+  // Changes whenever a peer that may write becomes reachable or unreachable. Never 0.
   uint64_t connectivity() const;
 
   // Whether a reachable node has the records on its disk.

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 
 #include "kvcore/env/message_bus.h"
 
@@ -21,7 +22,10 @@ struct Roster {
   std::map<env::NodeId, Storage> listed;  // members, whether or not they vote
   // No members, although they may still count as voters; with the time in milliseconds since 1970.
   std::map<env::NodeId, int64_t> removed;
+  // The nodes from which nothing is accepted but requests and their progress, also removed ones.
+  std::set<env::NodeId> read_only;
 
+  bool IsReadOnly(env::NodeId node) const { return read_only.contains(node); }
   Storage StorageOf(env::NodeId node) const {
     const auto found = listed.find(node);
     return found == listed.end() ? Storage::kUnlisted : found->second;

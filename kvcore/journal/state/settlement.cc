@@ -18,7 +18,7 @@ Bytes AcknowledgedKey(env::NodeId node) {
 
 Status Settlement::Load() {
   const auto members = shared_.members->Get();
-  for (const env::NodeId node : members->nodes) {
+  for (const env::NodeId node : members->Receivers()) {
     KVFS_ASSIGN_OR_RETURN(members_[node].acknowledged,
                           ReadFrontier(shared_.journal->store(), AcknowledgedKey(node)));
   }
@@ -62,6 +62,13 @@ std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
   if (session == 0 || session != progress.ActorOf(node)) {
     return std::nullopt;
   }
+  // A read-only member writes nothing, so no record is to be awaited from it.
+  if (shared_.members->Get()->IsReadOnly(node)) {
+    return Report{.session = session,
+                  .durable = Meet(durable, progress.Own(Stage::kDurable)),
+                  .floor = {},
+                  .held = {}};
+  }
   return Report{.session = session,
                 .durable = durable,
                 .floor = floor,
@@ -89,7 +96,7 @@ void Settlement::TryAccept(env::NodeId node, Member* member) {
 Counts Settlement::Update() {
   const Frontier floor = shared_.progress->Own(Stage::kFloor);
   const auto members = shared_.members->Get();
-  std::vector<env::NodeId> nodes = members->nodes;
+  std::vector<env::NodeId> nodes = members->Receivers();
   if (!members->Includes(shared_.self())) {
     nodes.push_back(shared_.self());
   }
@@ -111,7 +118,7 @@ Counts Settlement::Update() {
     settled = Meet(settled, member.acknowledged);
   }
   // A report that has just arrived may have brought a new member, which its sender counts already.
-  if (shared_.members->Get()->nodes != members->nodes) {
+  if (shared_.members->Get()->Receivers() != members->Receivers()) {
     return {};
   }
   adopted_ = Ahead(adopted_, floor);

@@ -9,6 +9,11 @@ Task<void> Shared::AwaitEvent(int64_t micros) const {
   (void)co_await changed->Await(is_active, micros);
 }
 
+Status ReadOnlyMemberError() {
+  return Status::ReadOnly(
+      "this machine was invited with --read-only, so it can change nothing; use another machine");
+}
+
 Status NoMajorityError() {
   return {Code::kUnavailable, "a majority of the nodes is unreachable", Reason::kNoMajority};
 }

@@ -51,6 +51,7 @@ struct Shared {
   int64_t Now() const { return clock->MonotonicMicros(); }
   bool is_closing() const { return changed->is_closed(); }
   bool is_member() const { return members->Get()->Includes(self()); }
+  bool is_read_only() const { return members->Get()->IsReadOnly(self()); }
   // Whether members may still have changes from before the conversion that this node lacks.
   bool awaits_bases() const { return !base->is_retired(); }
   bool caches() const { return members->Get()->Caches(self()); }
@@ -77,5 +78,7 @@ Result<Message> ParseMessage(const Result<Bytes>& body) {
 
 // The error for work that needs a majority of the members.
 Status NoMajorityError();
+// The error for any change on a read-only member.
+Status ReadOnlyMemberError();
 
 }  // namespace kvfs::journal

@@ -101,9 +101,13 @@ void JournalStream::Connect(env::NodeId peer) {
 
 bool JournalStream::IsWanted(env::NodeId peer) const {
   const Progress& progress = *shared_.progress;
+  const auto members = shared_.members->Get();
+  if (members->IsReadOnly(peer)) {  // only to learn how far it is
+    return shared_.is_member() && members->IsListed(peer);
+  }
   // A peer that has left may still have records that no member has. One that was removed may be
   // stolen, so nothing is fetched from it.
-  if (const auto members = shared_.members->Get(); !members->Includes(peer)) {
+  if (!members->Includes(peer)) {
     return shared_.is_member() && !members->roster.removed.contains(peer) &&
            !shared_.journal->HasApplied(progress.OfPeer(peer, Stage::kDurable));
   }
@@ -142,8 +146,13 @@ Task<Result<pb::FetchReply>> JournalStream::Call(env::NodeId peer, pb::FetchRequ
       request.wait_millis() == kParkMillis ? shared_.unwatched_peers : shared_.peers;
   const Result<Bytes> answer = co_await peers->Call(peer, method, std::move(body), timeout_micros);
   KVFS_CO_ASSIGN_OR_RETURN(pb::FetchReply reply, ParseMessage<pb::FetchReply>(answer));
-
   KVFS_CO_RETURN_IF_ERROR(parts_.joiner->Note(peer, reply.base()));
+  // Every reply of the stream passes here, so nothing else of a read-only member's is ever applied.
+  if (shared_.members->Get()->IsReadOnly(peer)) {
+    pb::FetchReply report;
+    report.mutable_progress()->Swap(reply.mutable_progress());
+    reply = std::move(report);
+  }
   if (!shared_.progress->Take(peer, reply.progress())) {
     co_return Status::Busy("node " + std::to_string(peer) + " has restarted");
   }
@@ -195,7 +204,8 @@ Task<Result<pb::FetchReply>> JournalStream::Fetch(Link* link, Frontier received)
   }
   const bool is_full = link->balance.has_value() || !shared_.journal->HasApplied(link->fitting);
   // Records that only thin members had could be merged, and then lose their content with one disk.
-  const bool takes_records = !(shared_.caches() && shared_.members->Get()->Caches(link->peer));
+  const bool are_both_thin = shared_.caches() && shared_.members->Get()->Caches(link->peer);
+  const bool takes_records = !are_both_thin && !shared_.members->Get()->IsReadOnly(link->peer);
   request.set_is_thin(shared_.caches());
   request.set_max_bytes(!is_probe && takes_records && shared_.is_member()
                             ? std::min(link->max_bytes.load(), shared_.max_fetch_bytes)

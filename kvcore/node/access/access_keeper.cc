@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "kvcore/base/hash.h"
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/model/keys.h"
+#include "kvcore/node/access/read_only_rule.h"
 #include "kvcore/proto/rpc.pb.h"
 
 namespace kvfs::node {
@@ -100,6 +102,19 @@ journal::Roster AccessKeeper::roster() const {
   return roster_.roster;
 }
 
+bool AccessKeeper::IsReadOnly(env::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  return read_only_.contains(node);
+}
+
+Result<ToldGrants> AccessKeeper::DecodeFrom(env::NodeId from, ByteView bytes) const {
+  KVFS_ASSIGN_OR_RETURN(ToldGrants told, DecodeGrants(bytes));
+  if (IsReadOnly(from)) {
+    told.grants = read_only::AcceptedKeys(list(), from, told.grants);
+  }
+  return told;
+}
+
 AccessList AccessKeeper::list() const {
   const std::lock_guard lock(mutex_);
   return list_;
@@ -125,6 +140,10 @@ void AccessKeeper::Publish(const AccessList& list) {
   if (const std::vector<Grant> keys = list.RosterKeys(); !keys.empty()) {
     roster.encoded = EncodeGrants(0, keys);
     roster.digest = SipHash24({}, roster.encoded) | 1;
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    read_only_ = roster.roster.read_only;
   }
   // First, so that the connections are closed when anybody is told that this node has the list.
   if (options_.changed) {
@@ -174,6 +193,20 @@ Task<Status> AccessKeeper::Take(std::vector<Grant> told) {
   co_return Status::Ok();
 }
 
+Status AccessKeeper::CheckCall(env::NodeId to, Method method, ByteView body) const {
+  if (IsReadOnly(to) && !read_only::MayBeAsked(method, body)) {
+    return Status::Unavailable("node " + std::to_string(to) +
+                               " is read-only, so its answer would not count; ask on that machine");
+  }
+  return Status::Ok();
+}
+
+void AccessKeeper::Restrict(env::NodeId from, pb::RpcHeader* header) const {
+  if (IsReadOnly(from)) {
+    *header = read_only::AcceptedHeader(*header);
+  }
+}
+
 void AccessKeeper::OnSend(env::NodeId to, pb::RpcHeader* header) {
   const std::lock_guard lock(mutex_);
   if (IsClient(to) || roster_.digest == 0) {
@@ -190,11 +223,16 @@ bool AccessKeeper::OnReceive(env::NodeId from, const pb::RpcHeader& header) {
   if (const std::lock_guard lock(mutex_); roster_.roster.removed.contains(from)) {
     return false;
   }
+  // Publish() is under way, so the journal may not know of the mark yet.
+  if (const std::lock_guard lock(mutex_);
+      read_only_.contains(from) != roster_.roster.IsReadOnly(from)) {
+    return false;
+  }
   if (IsClient(from) || header.roster_digest() == 0) {
     return true;
   }
   if (!header.roster().empty()) {
-    const Result<ToldGrants> told = DecodeGrants(header.roster());
+    const Result<ToldGrants> told = DecodeFrom(from, header.roster());
     const Result<bool> merged = told.ok() ? Merge(told->grants, Effect::kInForce) : told.status();
     if (!merged.ok()) {
       env::Job(parts_.jobs, kKeysJob).Report(merged.status(), options_.compare_micros);
@@ -216,6 +254,9 @@ Task<Status> AccessKeeper::ChangeHere(const std::function<Status(AccessList*)>& 
 
 Task<Result<std::vector<env::NodeId>>> AccessKeeper::Change(
     const std::function<Status(AccessList*)>& change) {
+  if (IsReadOnly(parts_.self)) {
+    co_return journal::ReadOnlyMemberError();
+  }
   const Status changed = co_await ChangeHere(change);
   KVFS_CO_RETURN_IF_ERROR(changed);
   std::vector<env::NodeId> others = parts_.others();
@@ -276,8 +317,8 @@ Task<void> AccessKeeper::SetGuests(std::vector<Grant> guests) {
 }
 
 // Both say what they have; who has it all already is told no more than a digest.
-Task<Result<Bytes>> AccessKeeper::Handle(Bytes body) {
-  KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeGrants(body));
+Task<Result<Bytes>> AccessKeeper::Handle(env::NodeId from, Bytes body) {
+  KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeFrom(from, body));
   Status taken = co_await Take(told.grants);
   KVFS_CO_RETURN_IF_ERROR(taken);
   const AccessList next = list();
@@ -294,7 +335,7 @@ Task<Status> AccessKeeper::Exchange(env::NodeId with) {
   const auto answer =
       co_await parts_.peers->Call(with, Method::kAccess, std::move(own), kTellMicros);
   KVFS_CO_RETURN_IF_ERROR(answer.status());
-  KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeGrants(*answer));
+  KVFS_CO_ASSIGN_OR_RETURN(const ToldGrants told, DecodeFrom(with, *answer));
   co_return co_await Take(told.grants);
 }
 
@@ -342,9 +383,14 @@ int64_t AccessKeeper::JoinedAt(env::NodeId node) const {
   return 0;
 }
 
-Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method) const {
-  if (!IsClient(from)) {
-    return replication::Realm();  // the bus has seen the node's key
+Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method,
+                                               ByteView body) const {
+  if (!IsClient(from)) {  // the bus has seen the node's key
+    if (from != parts_.self && IsReadOnly(from) && !read_only::MayRequest(method, body)) {
+      return Status::ReadOnly("node " + std::to_string(from) +
+                              " was invited with --read-only, so it may only read");
+    }
+    return replication::Realm();
   }
   std::shared_ptr<const Clients> clients;
   {
@@ -361,6 +407,10 @@ Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method) 
     return method == Method::kRedeem
                ? Result<replication::Realm>(grant.realm)
                : Refuse(grant, Status::InvalidArgument("a token only allows `kvfs join`"));
+  }
+  if (grant.role == Role::kNode && grant.is_read_only && !read_only::MayRequestAsClient(method)) {
+    return Refuse(grant, Status::ReadOnly("the key of a machine that was invited with --read-only "
+                                          "serves only that machine's own folder"));
   }
   if (grant.is_read_only && Changes(method)) {
     return Refuse(grant,

@@ -13,6 +13,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -71,10 +72,12 @@ class AccessKeeper final : public Rpc::Inspector {
   std::vector<Grant> Leaving() const;
   std::vector<Grant> Suspended() const;
   journal::Roster roster() const;
+  // As in the roster, but true already before the bus lets the node's key in.
+  bool IsReadOnly(env::NodeId node) const;
   // Has an entry for each node with a key; the name may be empty.
   std::map<env::NodeId, std::string> NodeNames() const;
   // Durable here, in force, and told to the others when it is done: those that did not answer, who
-  // learn of it when they do.
+  // learn of it when they do. kReadOnly: this node is a read-only member.
   Task<Result<std::vector<env::NodeId>>> Add(Grant grant);
   Task<Result<std::vector<env::NodeId>>> Remove(AccessKey key, bool is_leaving = false);
   // Durable here and in force when it is done. The next messages tell the others.
@@ -86,14 +89,17 @@ class AccessKeeper final : public Rpc::Inspector {
   Task<void> SetGuests(std::vector<Grant> guests);
 
   // What another node says of its list.
-  Task<Result<Bytes>> Handle(Bytes body);
+  Task<Result<Bytes>> Handle(env::NodeId from, Bytes body);
 
+  Status CheckCall(env::NodeId to, replication::Method method, ByteView body) const override;
+  void Restrict(env::NodeId from, pb::RpcHeader* header) const override;
   void OnSend(env::NodeId to, pb::RpcHeader* header) override;
   bool OnReceive(env::NodeId from, const pb::RpcHeader& header) override;
 
   // Whether `from` may have this carried out, and what it may be about. kInvalidArgument;
   // kReadOnly: it may only read.
-  Result<replication::Realm> Check(env::NodeId from, replication::Method method) const;
+  Result<replication::Realm> Check(env::NodeId from, replication::Method method,
+                                   ByteView body = {}) const;
   // Returns when a node first got its key, in milliseconds since 1970. Returns 0 for a client, and
   // for a key from a file or from before 0.6.
   int64_t JoinedAt(env::NodeId node) const;
@@ -110,6 +116,8 @@ class AccessKeeper final : public Rpc::Inspector {
   Task<Result<std::vector<env::NodeId>>> Change(const std::function<Status(AccessList*)>& change);
   Task<Status> ChangeHere(const std::function<Status(AccessList*)>& change);
   AccessList list() const;
+  // Decodes the keys that `from` has sent, and leaves out what it has no right to say.
+  Result<ToldGrants> DecodeFrom(env::NodeId from, ByteView bytes) const;
   // Stores what is new, and returns whether there was any. Nothing that is stored later outlasts it
   // in a power loss, because the store has one log.
   enum class Effect : uint8_t { kStored, kInForce };
@@ -129,8 +137,9 @@ class AccessKeeper final : public Rpc::Inspector {
   std::atomic<bool> has_unsynced_{false};  // changes that came with a message
   env::AsyncMutex changing_;  // one change at a time, until it is durable
   std::mutex publishing_;     // held from reading the list until its successor is in force
-  mutable std::mutex mutex_;  // guards the four below
+  mutable std::mutex mutex_;  // guards the five below
   AccessList list_;
+  std::set<env::NodeId> read_only_;
   std::shared_ptr<const Clients> clients_;
   RosterKeys roster_;
   // By node: its incarnation, and the digest of the roster that this has reported.

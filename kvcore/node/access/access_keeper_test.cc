@@ -44,7 +44,7 @@ class AccessKeeperTest : public ::testing::Test {
       if (test_->away_.contains(to)) {
         co_return Status::Unavailable("away");
       }
-      auto answer = co_await test_->keepers_[to]->Handle(std::move(body));
+      auto answer = co_await test_->keepers_[to]->Handle(/*from=*/1, std::move(body));
       co_return answer;
     }
 

@@ -71,8 +71,8 @@ bool IsSound(const Grant& grant) {
   const bool is_node = grant.role == Role::kNode;
   return grant.role >= Role::kNode && grant.role <= Role::kAdmin && grant.node >> 63 == 0 &&
          is_node == (grant.node != 0) && (is_node || grant.storage == journal::Storage::kUnlisted) &&
-         (grant.role == Role::kClient ||
-          (!grant.is_read_only && grant.realm == replication::Realm())) &&
+         (grant.role != Role::kAdmin || !grant.is_read_only) &&
+         (grant.role == Role::kClient || grant.realm == replication::Realm()) &&
          grant.realm.is_everything() == (grant.realm.first_of_home == 0) &&
          CheckName(grant.name).ok();
 }
@@ -144,6 +144,8 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
     grant.storage = is_same ? known->second.storage : journal::Storage::kUnlisted;
     grant.storage_version = known->second.storage_version + (is_same ? 0 : 1);
     grant.first_stamp = is_same ? known->second.first_stamp : grant.first_stamp;
+    // Undoing a removal must not give a machine more rights than its invitation did.
+    grant.is_read_only |= is_same && grant.role == Role::kNode && known->second.is_read_only;
     grant.machine = known->second.machine;
     grant.machine_version = known->second.machine_version;
   } else if (grant.storage != journal::Storage::kUnlisted) {
@@ -151,8 +153,8 @@ Result<Grant> AccessList::Add(Grant grant, int64_t now_millis) {
   }
   if (!IsSound(grant)) {
     return Status::InvalidArgument(
-        "a key must belong to a node (with its id), a client or an admin; only a client key can be "
-        "read-only or restricted to a subtree");
+        "a key must belong to a node (with its id), a client or an admin; an admin key cannot be "
+        "read-only, and only a client key can be restricted to a subtree");
   }
   for (const Grant& other : Allowed()) {
     if (other.key == grant.key) {
@@ -316,7 +318,16 @@ std::vector<Grant> AccessList::RosterKeys() const {
 
 journal::Roster AccessList::ToRoster() const {
   journal::Roster roster;
+  // A message of a read-only member may still be on its way after its removal.
+  for (const auto& [node, grant] : LatestKeys(shared_)) {
+    if (grant.is_read_only) {
+      roster.read_only.insert(node);
+    }
+  }
   for (const Grant& grant : Allowed()) {
+    if (grant.role == Role::kNode && grant.is_read_only) {
+      roster.read_only.insert(grant.node);
+    }
     if (grant.storage != journal::Storage::kUnlisted) {
       roster.listed[grant.node] = grant.storage;
     }

@@ -26,7 +26,7 @@ using AccessKey = std::array<uint8_t, 32>;  // public, of CURVE
 constexpr bool IsClient(env::NodeId node) { return node >> 63 != 0; }
 
 enum class Role : uint8_t {
-  kNode = 1,    // speaks for a node, and may do everything
+  kNode = 1,    // speaks for a node, and may do everything unless it is read-only
   kClient = 2,  // reads and writes, through the protocol of the store
   kAdmin = 3,   // the same, and administrates
 };
@@ -36,7 +36,7 @@ struct Grant {
   Role role = Role::kClient;
   env::NodeId node = 0;       // of a kNode: which one
   std::string name;           // for people
-  bool is_read_only = false;  // of a kClient: changes nothing
+  bool is_read_only = false;  // of a kClient or a kNode: changes nothing
   replication::Realm realm;   // of a kClient: what it is limited to
   bool is_removed = false;
   bool is_leaving = false;  // of a removed kNode: the machine is removed, not only its key

@@ -191,6 +191,9 @@ Task<Result<Bytes>> Rpc::Call(env::NodeId to, Method method, Bytes body, int64_t
     Leave();
     co_return answer;
   }
+  for (const Inspector* const inspector : inspectors_) {
+    KVFS_CO_RETURN_IF_ERROR(inspector->CheckCall(to, method, body));
+  }
   uint64_t number = 0;
   const bool is_ping = replication::IsPing(method, body);
   const bool is_compressed = MayCompress(self_) && IsWorthCompressing(method, body);
@@ -300,6 +303,9 @@ void Rpc::Receive(env::Message message) {
   pb::RpcHeader header;
   if (message.data.size() != 1 || !header.ParseFromString(message.header)) {
     return;
+  }
+  for (const Inspector* const inspector : inspectors_) {
+    inspector->Restrict(message.from, &header);
   }
   if (header.is_compressed()) {
     Result<Bytes> plain =

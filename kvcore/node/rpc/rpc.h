@@ -52,6 +52,12 @@ class Rpc final : public replication::Peers {
    public:
     virtual ~Inspector() = default;
     virtual void OnSend(env::NodeId to, pb::RpcHeader* header) = 0;
+    // Returns why a call to another node must not be made, if so.
+    virtual Status CheckCall(env::NodeId /*to*/, Method /*method*/, ByteView /*body*/) const {
+      return Status::Ok();
+    }
+    // Clears the fields that the sender has no right to set, before anything reads them.
+    virtual void Restrict(env::NodeId /*from*/, pb::RpcHeader* /*header*/) const {}
     // Returns false to have the message dropped.
     virtual bool OnReceive(env::NodeId from, const pb::RpcHeader& header) = 0;
   };

@@ -6,6 +6,7 @@
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
 #include "kvcore/node/access/access_list.h"
+#include "kvcore/node/access/read_only_rule.h"
 #include "kvcore/node/rpc/bus_fork.h"
 #include "kvcore/node/store/opened_store.h"
 
@@ -82,14 +83,18 @@ void Gossip::Receive(const env::Message& message) {
   if (IsClient(message.from)) {
     return;  // a client is no member
   }
-  const auto decoded = membership::DecodeMessage(message.header);
+  auto decoded = membership::DecodeMessage(message.header);
   // Whose word it is says the bus, which knows the keys.
   if (!decoded.ok() || decoded->sender.node != message.from) {
     return;
   }
+  const bool is_read_only = options_.is_read_only && options_.is_read_only(message.from);
   bool start = false;
   {
     const std::lock_guard lock(mutex_);
+    if (is_read_only && !read_only::RestrictGossip(membership_.view(), &*decoded)) {
+      return;
+    }
     start = Add(membership_.Step(*decoded, env_.clock->MonotonicMicros()));
   }
   if (start) {

@@ -33,6 +33,7 @@ struct GossipOptions {
   // Told what has changed, one thing after the other; must not call back.
   std::function<void(const membership::Membership::Event&)> on_event;
   std::function<int64_t()> longest_round_trip{};  // to any peer, in microseconds; may be empty
+  std::function<bool(env::NodeId)> is_read_only{};  // of a member; may be empty
   env::JobBoard* jobs = nullptr;  // may be null
 };
 

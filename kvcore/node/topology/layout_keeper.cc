@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/ring/forced_layout.h"
 
 namespace kvfs::node {
@@ -112,7 +113,24 @@ Task<Status> LayoutKeeper::CarryOut(Output out) {
   co_return Status::Ok();
 }
 
+Status LayoutKeeper::CheckRights(const ring::Layout& next) const {
+  if (!parts_.is_read_only) {
+    return Status::Ok();
+  }
+  if (parts_.is_read_only(self_)) {
+    return journal::ReadOnlyMemberError();
+  }
+  for (const ring::Member& member : next.members()) {
+    if (parts_.is_read_only(member.node)) {
+      return Status::InvalidArgument("node " + std::to_string(member.node) +
+                                     " was invited with --read-only, so it cannot vote");
+    }
+  }
+  return Status::Ok();
+}
+
 Task<Status> LayoutKeeper::Propose(std::shared_ptr<const ring::Layout> next) {
+  KVFS_CO_RETURN_IF_ERROR(CheckRights(*next));
   const env::Completion<Status> done(parts_.scheduler);
   {
     auto guard = co_await mutex_.Lock();
@@ -129,6 +147,7 @@ Task<Status> LayoutKeeper::Propose(std::shared_ptr<const ring::Layout> next) {
 }
 
 Task<Status> LayoutKeeper::Impose(std::shared_ptr<const ring::Layout> next) {
+  KVFS_CO_RETURN_IF_ERROR(CheckRights(*next));
   auto guard = co_await mutex_.Lock();
   if (job_.is_stopping() || next->id().number <= agreement_.decided().id().number) {
     co_return Status::Conflict("the layout has changed meanwhile; run the command again");

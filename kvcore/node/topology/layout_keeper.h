@@ -36,6 +36,8 @@ class LayoutKeeper {
     std::function<void()> after_force{};
     // Whether the node stays a member when a forced layout leaves it out.
     std::function<bool()> is_listed{};
+    // Such a node gets into no layout, and changes none. May be empty.
+    std::function<bool(env::NodeId)> is_read_only{};
     env::JobBoard* jobs = nullptr;  // may be null
   };
   LayoutKeeper(const ring::LayoutAgreement::Options& options, env::NodeId self,
@@ -82,6 +84,7 @@ class LayoutKeeper {
   Status AfterSaving(Status saved);
   // Takes `view`, whose newest layout `from` says is decided. REQUIRES: mutex_ held.
   Task<Status> Adopt(env::NodeId from, ring::RingView view);
+  Status CheckRights(const ring::Layout& next) const;
   void EndProposal(Status outcome);
   void GoOver(ring::RingView view);
 

@@ -26,8 +26,9 @@ class FiveMachines : public Household {
     Admit(inviter, machine, storage);
     Boot(machine);
   }
-  void Admit(size_t inviter, size_t machine, journal::Storage storage) {
+  void Admit(size_t inviter, size_t machine, journal::Storage storage, bool is_read_only = false) {
     node::Grant key = KeyOf(machine);
+    key.is_read_only = is_read_only;
     key.storage = storage;
     ASSERT_TRUE(nodes_.Run(nodes_.node(inviter)->access()->Add(key)).ok());
     for (const auto& [node, name] : nodes_.node(inviter)->NodeNames()) {

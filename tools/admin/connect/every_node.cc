@@ -37,6 +37,9 @@ Result<std::vector<NodeAnswer>> AskEveryNode(Asker* asker, const AskOne& ask) {
   }
   KVFS_RETURN_IF_ERROR(members.status());
   for (const admin::NodeStatus& member : members->members().nodes()) {
+    if (member.refuses_admin()) {
+      continue;
+    }
     const std::string name = "node " + std::to_string(member.node_id()) + ", " +
                              std::to_string(answers.size() + 1) + " of " +
                              std::to_string(members->members().nodes_size());

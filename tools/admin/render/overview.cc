@@ -107,6 +107,10 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
   if (std::ranges::contains(status.filesystem().cache().thin_nodes(), node.node_id())) {
     machine.state += " (thin)";
   }
+  machine.peer.set_is_read_only(node.is_read_only_member());
+  if (node.is_read_only_member()) {
+    machine.state += " (read-only)";
+  }
   // Not by its last contact, since it may sync through another machine.
   const int64_t since = machine.peer.behind_since_millis();
   const int64_t away = since == 0 || machine.peer.is_reachable() ? 0 : (now_millis - since) / 1000;

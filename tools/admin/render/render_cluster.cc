@@ -147,7 +147,8 @@ std::string NodeTable(const google::protobuf::RepeatedPtrField<admin::NodeStatus
     auto row = rows.begin();
     for (const auto& node : nodes) {
       row->insert(row->begin() + 1,
-                  Short(node.name(), kShownName) + (node.is_removed() ? " (removed)" : ""));
+                  Short(node.name(), kShownName) + (node.is_removed() ? " (removed)" : "") +
+                      (node.is_read_only_member() ? " (read-only)" : ""));
       ++row;
     }
   }
@@ -195,6 +196,7 @@ json NodeJson(const admin::NodeStatus& node) {
       {"incarnation", node.incarnation()},
       {"confirmers", std::vector<uint64_t>(node.confirmers().begin(), node.confirmers().end())},
       {"version", node.version()},
+      {"read_only", node.read_only() || node.is_read_only_member()},
       {"answers", node.answers()}};
   if (node.answers()) {
     out.update({{"uptime_millis", node.uptime_millis()},
@@ -204,7 +206,6 @@ json NodeJson(const admin::NodeStatus& node) {
                 {"pending_hints", node.pending_hints()},
                 {"unmerged_keys", node.unmerged_keys()},
                 {"unmerged_is_more", node.unmerged_is_more()},
-                {"read_only", node.read_only()},
                 {"read_only_reason", node.read_only_reason()},
                 {"suspect_partitions", node.suspect_partitions()},
                 {"missing_chunks", node.missing_chunks()},

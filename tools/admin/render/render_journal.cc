@@ -10,6 +10,7 @@ namespace kvfs::tools {
 nlohmann::json PeerJson(const admin::JournalPeer& peer) {
   return {{"node_id", peer.node_id()},
           {"name", peer.name()},
+          {"read_only", peer.is_read_only()},
           {"is_reachable", peer.is_reachable()},
           {"behind_changes", peer.behind_changes()},
           {"behind_bytes", peer.behind_bytes()},
@@ -49,7 +50,7 @@ std::string PeerLagText(const admin::JournalPeer& peer) {
   if (peer.ahead_changes() > 0) {
     text += "; has " + Plural(peer.ahead_changes(), "change") + " that this node lacks";
   }
-  return text;
+  return peer.is_read_only() ? text + " (read-only)" : text;
 }
 
 std::string ConversionText(const admin::JournalStatus& journal) {

@@ -54,6 +54,9 @@ std::string OptionsText(const Settings& settings) {
 std::string AllowListText(const std::vector<node::Grant>& nodes) {
   std::string allow;
   for (const node::Grant& grant : nodes) {
+    if (grant.is_read_only) {
+      allow += std::string(kReadOnlyWord) + " ";
+    }
     allow += std::to_string(grant.node) + " " + KeyText(grant.key) +
              (node::IsMachineName(grant.name) ? " " + grant.name : "") + "\n";
   }

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <thread>
 
+#include "kvcore/journal/state/shared.h"
 #include "kvcore/ring/plan.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/render/print.h"
@@ -236,6 +237,9 @@ void PrintRemoval(const ClusterState& cluster, const Removal& lost,
 Result<int> RemoveCommand(const AdminFlags& flags, const RemoveFlags& remove) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
   KVFS_ASSIGN_OR_RETURN(const ClusterState cluster, AskForCluster(asker.get()));
+  if (cluster.keys.is_read_only()) {
+    return journal::ReadOnlyMemberError();
+  }
   KVFS_ASSIGN_OR_RETURN(const Removal lost, FindMachine(cluster, remove));
   if (remove.undo) {
     return Undo(asker.get(), cluster, lost, flags.json);

@@ -70,7 +70,9 @@ struct SyncOutcome {
       }
     }
   }
-  bool IsBehind(const admin::JournalPeer& peer) const { return !done.contains(peer.node_id()); }
+  bool IsBehind(const admin::JournalPeer& peer) const {
+    return !journal.is_read_only() && !done.contains(peer.node_id());
+  }
 };
 
 bool CanReceive(const admin::JournalPeer& peer) {
@@ -167,7 +169,9 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     const bool is_stuck = std::ranges::any_of(outcome.journal.peers(), [](const auto& peer) {
       return peer.is_reachable() && !CanReceive(peer);
     });
-    PrintLine(is_everywhere                 ? "All machines have the changes of this one."
+    PrintLine(outcome.journal.is_read_only()
+                  ? "This machine is read-only, so it has nothing to send."
+              : is_everywhere               ? "All machines have the changes of this one."
               : outcome.journal.is_paused() ? "Sync is paused; run `kvfs resume`."
               : is_stuck ? "Some machines lack changes, and cannot store them."
                          : "Some machines lack changes; they get them when they reach a machine "
@@ -196,21 +200,26 @@ std::string DescribeUnsentChanges(const std::string& data_directory) {
     return "";
   }
   const auto outcome = AwaitPeers(data_directory, kUmountSyncSeconds, {});
-  if (!outcome.ok()) {
+  if (!outcome.ok() || outcome->journal.is_read_only()) {
     return "";
   }
   std::string lines;
-  uint64_t only_here = UINT64_MAX;
+  std::optional<uint64_t> only_here;  // a read-only machine passes nothing on
   for (const admin::JournalPeer& peer : outcome->journal.peers()) {
-    only_here = std::min(only_here, peer.behind_changes());
+    if (!peer.is_read_only()) {
+      only_here = std::min(only_here.value_or(UINT64_MAX), peer.behind_changes());
+    }
     lines += peer.behind_changes() > 0 ? "\n  " + PeerLagText(peer) : "";
   }
   if (lines.empty()) {
     return "";
   }
-  return (only_here > 0 ? Plural(only_here, "change has", "changes have") +
-                              " not left this machine; mount again when another one is reachable"
-                        : "another machine has all changes, and passes them on to the rest") +
+  if (!only_here.has_value()) {
+    return "read-only machines get the remaining changes when you mount again" + lines;
+  }
+  return (*only_here > 0 ? Plural(*only_here, "change has", "changes have") +
+                               " not left this machine; mount again when another one is reachable"
+                         : "another machine has all changes, and passes them on to the rest") +
          lines;
 }
 
