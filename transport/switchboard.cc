@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kvcore/base/coding.h"
+#include "kvcore/base/hash.h"
 #include "transport/frame.h"
 
 namespace kvfs::transport {

@@ -19,7 +19,7 @@ constexpr uint64_t kMaxClaimedVersion = UINT32_MAX;
 // The report is a node's line in `kvfs status`.
 bool IsPingOrReport(ByteView body) {
   admin::AdminRequest request;
-  return replication::IsPing(Method::kAdmin, Bytes(body)) ||
+  return replication::IsPing(Method::kAdmin, body) ||
          (request.ParseFromString(Bytes(body)) && request.has_report());
 }
 
