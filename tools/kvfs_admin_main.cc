@@ -1,6 +1,4 @@
 // kvfs-admin: looks after a store.
-#include <algorithm>
-#include <array>
 #include <functional>
 #include <optional>
 #include <string>
@@ -14,7 +12,6 @@
 #include "tools/admin/commands/cluster/keys_commands.h"
 #include "tools/admin/commands/cluster/remove_command.h"
 #include "tools/admin/commands/common/command_help.h"
-#include "tools/admin/commands/files/backup_commands.h"
 #include "tools/admin/commands/files/conflicts_command.h"
 #include "tools/admin/commands/files/merge_command.h"
 #include "tools/admin/commands/files/quota_command.h"
@@ -23,13 +20,13 @@
 #include "tools/admin/commands/maintenance/collect_command.h"
 #include "tools/admin/commands/maintenance/engine_commands.h"
 #include "tools/admin/commands/maintenance/fsck_command.h"
-#include "tools/admin/commands/maintenance/scrub_command.h"
 #include "tools/admin/commands/monitoring/bench_command.h"
 #include "tools/admin/commands/monitoring/metrics_command.h"
 #include "tools/admin/commands/monitoring/status_command.h"
 #include "tools/admin/commands/monitoring/trace_command.h"
 #include "tools/admin/commands/monitoring/watch_commands.h"
 #include "tools/admin/conflicts/git_command.h"
+#include "tools/care_commands.h"
 #include "tools/common/cli/command_line.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/help.h"
@@ -38,6 +35,7 @@
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
 #include "tools/remove_options.h"
+#include "tools/resolve_options.h"
 
 namespace kvfs::tools {
 namespace {
@@ -89,7 +87,7 @@ class Commands {
                     "names and link counts")
           ->needs("--repair");
       sub->add_flag("--skip-bytes", fsck_.skip_bytes, "Do not read chunk content");
-      AddEncryptionKey(sub);
+      AddEncryptionKey(sub, &flags_);
       return Run([this] { return FsckCommand(flags_, fsck_); });
     });
     Add(app, "checkpoint", "Make a point-in-time copy of a mounted store", [this](CLI::App* sub) {
@@ -99,7 +97,7 @@ class Commands {
           ->required();
       return Run([this] { return CheckpointCommand(flags_, path_); });
     });
-    AddBackups(app);
+    care_.AddBackups(AdderFor(app));
     AddTrash(app);
     Add(app, "quota", "Show or set the quota of a directory", [this](CLI::App* sub) {
       sub->add_option("PATH", quota_.path, "Directory on a kvfs mount")->required();
@@ -124,32 +122,14 @@ class Commands {
     AddCare(app);
     AddWatching(app);
     AddKeys(app);
-    Add(app, "keygen", "Create a key pair and print its public key", [this](CLI::App* sub) {
-      sub->add_option("FILE", path_, "Key file to create, readable only by its owner")->required();
-      sub->add_flag("--encryption", for_encryption_,
-                    "Create an encryption key for a data directory instead");
-      return Run([this] {
-        return for_encryption_ ? EncryptionKeygenCommand(flags_, path_)
-                               : KeygenCommand(flags_, path_);
-      });
-    });
-    Add(app, "rotate-key", "Change the key of an encrypted data directory, mounted or not",
-        [this](CLI::App* sub) {
-          AddEncryptionKey(sub);
-          sub->add_option("--new-key", new_key_.file, "File that holds the new key")
-              ->type_name("FILE");
-          sub->add_option("--new-key-command", new_key_.command,
-                          "Read the new key from the output of COMMAND")
-              ->type_name("COMMAND");
-          return Run([this] { return RotateKeyCommand(flags_, new_key_); });
-        });
+    care_.AddKeyCommands(AdderFor(app));
 
     CLI::App* engine = AddGroup(app, &flags_, "engine", "Inspect the storage engine");
     Add(engine, "stats", "Show the engine's files, memory use and I/O",
         [this](CLI::App*) -> Run { return [this] { return EngineStatsCommand(flags_); }; });
     Add(engine, "dump", "Print an engine file as text", [this](CLI::App* sub) {
       sub->add_option("FILE", path_, "Write-ahead log, table, blob file or manifest")->required();
-      AddEncryptionKey(sub);
+      AddEncryptionKey(sub, &flags_);
       return Run([this] { return EngineDumpCommand(flags_, path_); });
     });
     app->footer(kFooter);  // last: else all commands have it too
@@ -189,16 +169,6 @@ class Commands {
     });
   }
 
-  // For what reads a data directory itself.
-  void AddEncryptionKey(CLI::App* sub) {
-    sub->add_option("--encryption-key", flags_.encryption.file,
-                    "Key file of an encrypted data directory")
-        ->type_name("FILE");
-    sub->add_option("--encryption-key-command", flags_.encryption.command,
-                    "Read the encryption key from the output of COMMAND")
-        ->type_name("COMMAND");
-  }
-
   void AddPlanOptions(CLI::App* sub) {
     sub->add_option("--add", plan_.add,
                     "Add nodes, each as NODE[/zone=NAME][/weight=NUMBER][/role=witness]")
@@ -220,61 +190,6 @@ class Commands {
            "Store names and attributes on all nodes (at most 16), or on the same as content")
         ->transform(CLI::IsMember({"all", "same"}, CLI::ignore_case).description(""))
         ->type_name("all|same");
-  }
-
-  void AddBackups(CLI::App* app) {
-    Add(app, "backup", "Back up a directory tree to a repository", [this](CLI::App* sub) {
-      sub->add_option("PATH", backup_.path, "Mount point, or a directory below it")->required();
-      sub->add_option(
-             "REPOSITORY", backup_.repository,
-             "Directory that holds the backups, preferably on another disk; created on first use")
-          ->required();
-      sub->add_option("--name", backup_.name, "Backup name (default: the current time in UTC)")
-          ->type_name("NAME");
-      sub->add_flag("--unencrypted", backup_.plain, "Also back up an encrypted store");
-      sub->footer(
-          "The backup shows one point in time. It reads only files that changed\nsince the last "
-          "backup, and writes only data that the repository lacks.\nAfter Ctrl-C or a crash, run "
-          "the same command again to resume."
-          "\n\nThe backup is not encrypted, so an encrypted store needs --unencrypted.");
-      return Run([this] { return BackupCommand(flags_, backup_); });
-    });
-    Add(app, "restore", "Restore a backup into a directory", [this](CLI::App* sub) {
-      sub->add_option("REPOSITORY", backup_.repository, "Directory that holds the backups")
-          ->required();
-      sub->add_option("DIRECTORY", backup_.path, "New or empty target directory, on any filesystem")
-          ->required();
-      sub->add_option("--name", backup_.name, "Backup to restore (default: the latest)")
-          ->type_name("NAME");
-      sub->footer(
-          "Every chunk is checked against its SHA-256. Files with damaged content\nare listed, and "
-          "the exit code is then 2. After Ctrl-C or a crash, run\nthe same command again to "
-          "resume.");
-      return Run([this] { return RestoreCommand(flags_, backup_); });
-    });
-    Add(app, "backups", "List, verify or remove backups", [this](CLI::App* sub) {
-      sub->add_option("REPOSITORY", backup_.repository, "Directory that holds the backups")
-          ->required();
-      sub->add_flag("--verify", backup_.verify, "Read all backups and verify their checksums");
-      sub->add_option("--remove", backup_.remove,
-                      "Remove this backup and the data that no other backup needs")
-          ->type_name("NAME");
-      return Run([this] { return BackupsCommand(flags_, backup_); });
-    });
-    Add(app, "export", "Write the files of an unmounted store to a directory",
-        [this](CLI::App* sub) {
-          sub->add_option("DATA_DIR", flags_.store, "Data directory that is not in use")
-              ->required();
-          sub->add_option("OUT", path_, "New or empty target directory, on any filesystem")
-              ->required();
-          AddEncryptionKey(sub);
-          sub->footer(
-              "Needs neither FUSE nor a network, and does not change the store. Unsent\nchanges, "
-              "machine-local files and all versions of a conflict are included.\nFiles that are "
-              "damaged or not on this machine are listed and left out,\nand the exit code is then "
-              "2.");
-          return Run([this] { return ExportCommand(flags_, path_); });
-        });
   }
 
   void AddTrash(CLI::App* app) {
@@ -311,7 +226,8 @@ class Commands {
     });
     Add(app, "leave", "Move all data off nodes and remove them", [this, apply](CLI::App* sub) {
       sub->add_option("NODES", plan_.remove, "Ids of the nodes to remove")->required();
-      return apply(sub);
+      apply(sub);
+      return Run([this] { return LeaveClusterCommand(flags_, plan_, wait_); });
     });
     Add(app, "remove", "Remove a lost machine and revoke its key", [this](CLI::App* sub) -> Run {
       AddRemoveOptions(sub, &remove_);
@@ -333,7 +249,7 @@ class Commands {
         [this](CLI::App* sub) {
           sub->add_option("DIR", path_, "Data directory of the stopped node")->required();
           sub->add_flag("--yes", confirm_.yes, "Do not ask for confirmation");
-          AddEncryptionKey(sub);
+          AddEncryptionKey(sub, &flags_);
           return Run([this] { return SalvageCommand(flags_, path_, confirm_); });
         });
     Add(app, "transfers", "Show the progress of a membership change",
@@ -408,57 +324,32 @@ class Commands {
     });
     Add(conflicts, "resolve", "Resolve the conflicts of a file or directory",
         [this](CLI::App* sub) {
-          sub->add_option(
-              "PATH", path_,
+          resolve_.AddTo(
+              sub,
               "File, or one of its conflict copies; with --newest or --keep-both also a directory");
-          // Not an option group: CLI11 would take an empty argument for the group's name.
-          const std::array which{
-              sub->add_flag(
-                  "--newest", newest_,
-                  "Remove the conflict copies, unless one was edited or is the only version"),
-              sub->add_flag("--keep-both", keep_both_,
-                            "Keep the conflict copies as ordinary files"),
-              sub->add_flag("--keep", merge_.keeps_path,
-                            "Give the file the content of PATH, and remove the conflict copies"),
-              sub->add_flag("--git", resolves_git_,
-                            "Put the commits of all sides of the git repository PATH on branches, "
-                            "and reset its index"),
-              sub->add_option(
-                     "--merge", merge_.command,
-                     "Merge the versions line by line, or by running COMMAND MINE BASE "
-                     "THEIRS, which must leave the result in MINE, as 'git merge-file' does")
-                  ->expected(0, 1)
-                  ->default_str(kLineMergeCommand)
-                  ->type_name("[COMMAND]")};
-          sub->add_flag("--markers", merge_.allows_markers,
-                        "With --merge and no command: write colliding lines between markers")
-              ->needs(which.back());
-          return Run([this, which]() -> Result<int> {
-            if (std::ranges::count_if(which, [](auto* option) { return !option->empty(); }) != 1) {
-              return Status::InvalidArgument(
-                  "pass exactly one of --newest, --keep-both, --keep, --git and --merge");
-            }
-            if (path_.empty()) {  // --merge has taken the only argument
-              path_ = merge_.command == kLineMergeCommand
-                          ? ""
-                          : std::exchange(merge_.command, kLineMergeCommand);
-            }
-            if (path_.empty() || (merge_.allows_markers && merge_.command != kLineMergeCommand)) {
-              return Status::InvalidArgument(
-                  path_.empty() ? "PATH is required; `kvfs-admin conflicts list` shows the files"
-                                : "--markers applies only to --merge without a command");
-            }
-            if (resolves_git_) {
-              return ResolveGitCommand(flags_, path_);
-            }
-            if (!newest_ && !keep_both_) {
-              return MergeCommand(flags_, path_, merge_);
-            }
-            return ConflictsCommand(
-                flags_, path_,
-                newest_ ? admin::ConflictsRequest::NEWEST : admin::ConflictsRequest::KEEP_BOTH);
-          });
+          return Run([this] { return Resolve(); });
         });
+  }
+
+  Result<int> Resolve() const {
+    KVFS_ASSIGN_OR_RETURN(const ResolveFlags resolve, resolve_.Parse());
+    if (resolve.choice == ResolveChoice::kNone) {
+      return Status::InvalidArgument(
+          "pass exactly one of --newest, --keep-both, --keep, --git and --merge");
+    }
+    if (resolve.path.empty()) {
+      return Status::InvalidArgument("PATH is required; `kvfs-admin conflicts list` shows the files");
+    }
+    switch (resolve.choice) {
+      case ResolveChoice::kGit:
+        return ResolveGitCommand(flags_, resolve.path);
+      case ResolveChoice::kNewest:
+        return ConflictsCommand(flags_, resolve.path, admin::ConflictsRequest::NEWEST);
+      case ResolveChoice::kKeepBoth:
+        return ConflictsCommand(flags_, resolve.path, admin::ConflictsRequest::KEEP_BOTH);
+      default:
+        return MergeCommand(flags_, resolve.path, resolve.merge);
+    }
   }
 
   void AddCare(CLI::App* app) {
@@ -480,14 +371,7 @@ class Commands {
         });
     Add(app, "repair", "Compare all replicas now and repair differences",
         [this](CLI::App*) -> Run { return [this] { return RepairCommand(flags_); }; });
-    Add(app, "scrub", "Read and verify all stored data on every node", [this](CLI::App* sub) {
-      sub->add_option("--from", scrub_.from,
-                      "Resume from the position that an interrupted scrub printed")
-          ->type_name("NODE/PLACE");
-      sub->add_flag("--skip-files", scrub_.skip_files,
-                    "Check only live data, not every byte of the engine's files");
-      return Run([this] { return ScrubCommand(flags_, scrub_); });
-    });
+    care_.AddScrub(AdderFor(app));
     CLI::App* config = AddGroup(app, &flags_, "config", "Manage a running daemon's options");
     Add(config, "list", "List all options and their values",
         [this](CLI::App*) -> Run { return [this] { return ConfigCommand(flags_, ""); }; });
@@ -551,6 +435,10 @@ class Commands {
         });
   }
 
+  CareCommands::Adder AdderFor(CLI::App* app) {
+    return std::bind_front(&Commands::Add, this, app);
+  }
+
   void Add(CLI::App* parent, const std::string& name, const std::string& about,
            const std::function<Run(CLI::App*)>& define) {
     const std::string words =
@@ -565,16 +453,13 @@ class Commands {
   }
 
   AdminFlags flags_;
+  CareCommands care_{&flags_};
   FsckFlags fsck_;
-  ScrubFlags scrub_;
-  KeySource new_key_;
   KeyFlags key_;
-  bool for_encryption_ = false;
   KvFlags kv_;
   PlanFlags plan_;
-  MergeFlags merge_;
+  ResolveOptions resolve_;
   RemoveFlags remove_;
-  BackupFlags backup_;
   QuotaFlags quota_;
   TopFlags top_;
   bool strict_ = false;
@@ -586,9 +471,6 @@ class Commands {
   ConfirmFlags confirm_;
   bool watch_ = false;
   bool wait_ = false;
-  bool newest_ = false;
-  bool keep_both_ = false;
-  bool resolves_git_ = false;
   std::string path_;
   std::string chosen_;
   Run run_;

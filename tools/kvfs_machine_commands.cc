@@ -1,11 +1,9 @@
 #include "tools/kvfs_machine_commands.h"
 
-#include "tools/admin/commands/cluster/cluster_commands.h"
-#include "tools/admin/commands/files/conflicts_command.h"
 #include "tools/admin/commands/monitoring/events_command.h"
+#include "tools/admin/commands/monitoring/status_command.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
-#include "tools/mount/every_folder.h"
 #include "tools/mount/remove_everywhere.h"
 #include "tools/mount/tunnel_key_options.h"
 #include "tools/mount_daemon/tunnel.h"
@@ -52,29 +50,18 @@ constexpr char kUiFooter[] =
 command prints its address, and serves it until Ctrl-C. Only your user on this
 machine can open it.)";
 
-constexpr char kConflictsFooter[] = "To compare and resolve them, see `kvfs-admin conflicts`.";
-
 }  // namespace
 
 MachineCommands::MachineCommands(CLI::App* app) {
   CLI::App* const machines =
-      app->add_subcommand("machines", "List the machines, with their addresses and versions");
-  actions_[machines] = [this] { return MembersCommand(flags_); };
+      app->add_subcommand("machines", "List your machines, and what each one lacks");
+  actions_[machines] = [this] { return MachinesCommand(flags_); };
 
   CLI::App* const remove = app->add_subcommand("remove", "Lock out a lost or stolen machine");
   AddRemoveOptions(remove->footer(kRemoveFooter), &remove_);
   remove->add_flag("--all", removes_everywhere_, "Also from your other mounted folders")
       ->excludes("--undo");
   actions_[remove] = [this] { return RemoveEverywhere(flags_, remove_, removes_everywhere_); };
-
-  CLI::App* const conflicts = app->add_subcommand("conflicts", "List the open conflicts");
-  conflicts->footer(kConflictsFooter)
-      ->add_option("PATH", path_,
-                   "Only those at and below it (default: the current kvfs mount, or else all)");
-  actions_[conflicts] = [this] {
-    const FolderCommand list = std::bind_front(ListConflictsCommand, flags_);
-    return OnEveryFolder({.name = "conflicts", .named = path_, .json = flags_.json}, list);
-  };
 
   CLI::App* const tunnel =
       app->add_subcommand("tunnel", "Meet the other machines at an SSH server");
@@ -107,7 +94,7 @@ MachineCommands::MachineCommands(CLI::App* app) {
   for (CLI::App* const command : {machines, remove, tunnel, events, ui}) {
     command->add_option("MOUNTPOINT", flags_.store, kPathHelp);
   }
-  for (CLI::App* const command : {machines, remove, conflicts, events}) {
+  for (CLI::App* const command : {machines, remove, events}) {
     command->add_flag("--json", flags_.json, "Print JSON (see doc/reference/json.md)");
   }
 }

@@ -21,7 +21,6 @@ class MachineCommands {
  private:
   AdminFlags flags_;
   RemoveFlags remove_;
-  std::string path_;
   bool removes_everywhere_ = false;
   bool prints_key_options_ = false;
   std::string server_;

@@ -20,7 +20,9 @@
 #include "tools/common/cli/version.h"
 #include "tools/import/import_command.h"
 #include "tools/kvfs_content_commands.h"
+#include "tools/kvfs_help.h"
 #include "tools/kvfs_machine_commands.h"
+#include "tools/kvfs_upkeep_commands.h"
 #include "tools/mount/adopt_command.h"
 #include "tools/mount_daemon/pause.h"
 #include "tools/mount/enable_command.h"
@@ -56,8 +58,8 @@ constexpr char kFooter[] = R"(Examples:
   kvfs rewind ~/kvfs/notes --at '10 minutes ago'
   kvfs umount ~/kvfs
 
-Run `kvfs COMMAND --help` for the options of a command. For checks, backups
-and cluster administration, use kvfs-admin.)";
+Run `kvfs COMMAND --help` for the options of a command. Clusters of servers
+are administered with kvfs-admin.)";
 
 constexpr char kMountFooter[] = R"(
 Examples:
@@ -171,7 +173,6 @@ constexpr char kStatusFooter[] =
     R"(The command shows each machine and what it lacks, the space, conflicts, and
 the problems that need you. For a local-first mount, a machine that is off
 is no problem. It also reports the daemon's crashes of the last 24 hours.
-`kvfs-admin status` has the details.
 
 Exit codes: 0 no problem, 1 failure, 2 there is a warning.)";
 
@@ -216,9 +217,9 @@ constexpr char kHistoryFooter[] = R"(Examples:
   kvfs history ~/kvfs/notes.txt --diff --at 'yesterday 14:00'
   kvfs history --keep 30d ~/kvfs
 
-Each line is a change. Pass its time to --at, here or in `kvfs rewind`, for
-the version just before it. Only root and the user who mounted the
-filesystem can use its history.
+Each line is a change; on a terminal the newest comes first. Pass its time to
+--at, here or in `kvfs rewind`, for the version just before it. Only root and
+the user who mounted the filesystem can use its history.
 
 Exit codes: 0 success, 1 failure; with --diff, also 1 if the file differs.)";
 
@@ -233,6 +234,17 @@ prints the line that undoes it. It refuses to replace a database that is in
 use. After Ctrl-C, a second run continues.
 
 Exit codes: 0 success, 1 failure, 2 some files were not restored.)";
+
+constexpr char kUndoFooter[] = R"(Example:
+  rm -r ~/kvfs/project
+  kvfs undo ~/kvfs
+
+The command takes back the latest changes at and below PATH, back to their
+machine's last pause of 2 s. On a terminal it shows them and asks first. A file
+that has other changes too stays as it is. A second undo takes back the first;
+to go back further, use `kvfs rewind`.
+
+Exit codes: 0 success, 1 failure, 2 some changes were not undone.)";
 
 constexpr char kImportFooter[] = R"(Examples:
   kvfs import --dry-run ~/Documents ~/kvfs/Documents
@@ -423,7 +435,7 @@ void AddFolderOptions(CLI::App* command, JoinFlags* flags) {
 }
 
 CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags, bool* adopts) {
-  CLI::App* join = app->add_subcommand("join", "Join another machine's filesystem with its token");
+  CLI::App* join = app->add_subcommand("join", "Get another machine's folder here, with its token");
   join->add_option("TOKEN", flags->token,
                    "Output of `kvfs invite`; - or none reads it from standard input")
       ->required();
@@ -444,7 +456,7 @@ CLI::App* AddJoinCommand(CLI::App* app, JoinFlags* flags, bool* adopts) {
 }
 
 CLI::App* AddAdoptCommand(CLI::App* app, JoinFlags* flags) {
-  CLI::App* adopt = app->add_subcommand("adopt", "Turn an existing folder into a mount");
+  CLI::App* adopt = app->add_subcommand("adopt", "Start to keep a folder that you have in sync");
   adopt->add_option("FOLDER", flags->mountpoint, "Directory with your files")->required();
   AddFolderOptions(adopt, flags);
   return adopt->footer(kAdoptFooter);
@@ -491,7 +503,7 @@ CLI::Option* AddTimeOption(CLI::App* command, HistoryFlags* flags) {
 }
 
 CLI::App* AddHistoryCommand(CLI::App* app, HistoryFlags* flags) {
-  CLI::App* command = app->add_subcommand("history", "List earlier versions and deleted files");
+  CLI::App* command = app->add_subcommand("history", "List the changes, and get at earlier versions");
   CLI::Option* path =
       command->add_option("PATH", flags->path,
                           "File or directory, also a deleted one (default: the current directory)");
@@ -514,7 +526,24 @@ CLI::App* AddHistoryCommand(CLI::App* app, HistoryFlags* flags) {
       ->needs(path)
       ->excludes(at, keep);
   command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)")->excludes(at);
+  command->add_flag("--groups", flags->only_groups, "With --json: only the groups of changes")
+      ->needs("--json");
   return command->footer(kHistoryFooter);
+}
+
+CLI::App* AddUndoCommand(CLI::App* app, HistoryFlags* flags) {
+  CLI::App* command = app->add_subcommand("undo", "Take back the latest changes");
+  command->add_option("PATH", flags->path,
+                      "File or directory, also a deleted one (default: the current directory)");
+  command
+      ->add_option_function<std::string>(
+          "--id", [flags](const std::string& text) { flags->id = text; },
+          "Take back this group of `kvfs history --json` instead")
+      ->type_name("ID");
+  command->add_flag("--yes,-y", flags->yes, "Do not ask on a terminal");
+  command->add_flag("--dry-run,-n", flags->dry_run, "Only show what would be done");
+  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  return command->footer(kUndoFooter);
 }
 
 CLI::App* AddRewindCommand(CLI::App* app, HistoryFlags* flags) {
@@ -524,9 +553,9 @@ CLI::App* AddRewindCommand(CLI::App* app, HistoryFlags* flags) {
   command
       ->add_option_function<std::string>(
           "--to", [flags](const std::string& text) { flags->to = text; },
-          "Leave PATH alone, and put the file, or what was in the directory, into this directory "
-          "on the same mount")
-      ->type_name("DIR");
+          "Leave PATH alone, and make a copy here, on the same mount. A file goes into OTHER if "
+          "that is a directory or ends in a slash")
+      ->type_name("OTHER");
   command
       ->add_option("--as", flags->machine,
                    "Restore what another machine showed. That machine must be on")
@@ -629,7 +658,7 @@ Result<int> RunPause(const std::string& named, bool is_paused, const std::string
 }
 
 int Main(int argc, char** argv) {
-  CLI::App app("kvfs: mount a filesystem backed by a replicated key-value store", "kvfs");
+  CLI::App app("kvfs keeps a folder the same on all your machines, and lets you undo mistakes", "kvfs");
   app.formatter(std::make_shared<HelpFormatter>());
   app.require_subcommand(1);
   app.set_version_flag("--version", "kvfs " + std::string(kVersion));
@@ -677,6 +706,8 @@ int Main(int argc, char** argv) {
   HistoryFlags history;
   actions[AddHistoryCommand(&app, &history)] = [&] { return HistoryCommand(history); };
   actions[AddRewindCommand(&app, &history)] = [&] { return RewindCommand(history); };
+  actions[AddUndoCommand(&app, &history)] = [&] { return UndoCommand(history); };
+  UpkeepCommands upkeep_commands(&app);
   ContentCommands content_commands(&app);
   ImportFlags importing;
   actions[AddImportCommand(&app, &importing)] = [&] { return ImportCommand(importing); };
@@ -691,8 +722,12 @@ int Main(int argc, char** argv) {
 
   // ParseCommandLine handles these two.
   app.add_subcommand("version", "Print the version");
-  app.add_subcommand("help", "Print this help, or that of a command");
+  app.add_subcommand("help", "Print the help of a command, or with `all` this one");
   app.footer(kFooter);  // last: commands that are added later have it too
+  UseShortHelp(&app);
+  if (AnswerHelpAll(app, argc, argv)) {
+    return kExitOk;
+  }
 
   if (DescribeItself(app, {1, kVersion, "kvfs-admin(8), kvfsd(8), mount(8)", MountWords()}, argc,
                      argv)) {
@@ -703,6 +738,9 @@ int Main(int argc, char** argv) {
   }
   EraseTokens({argv, static_cast<size_t>(argc)});
   if (const auto code = content_commands.Run()) {
+    return *code;
+  }
+  if (const auto code = upkeep_commands.Run()) {
     return *code;
   }
   if (const auto code = machine_commands.Run()) {

@@ -201,6 +201,17 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
   co_return listed;
 }
 
+// Whether a note can be about the file with that name and inode, or one of its versions. It reads
+// nothing, so that resolving 1,000 conflicts one by one does not load each of them 1,000 times.
+bool MayConcern(const client::Item& item, ByteView name, Ino ino) {
+  pb::ConflictNote note;
+  const std::string plain = WithoutConflictMarks(name);
+  const auto matches = [&](const pb::ConflictNote::Version& version) {
+    return version.ino() == ino || WithoutConflictMarks(version.place().name()) == plain;
+  };
+  return !note.ParseFromString(item.value()) || std::ranges::any_of(note.versions(), matches);
+}
+
 // It becomes an orphan like any other. The record may have changed since it was listed.
 Task<Errno> TryReleaseAncestor(client::Client* client, env::Clock* clock, InodeRef ref) {
   auto ancestor = co_await LoadInode(client, ref);
@@ -247,6 +258,10 @@ Task<FsResult<std::vector<ListedConflict>>> ListConflicts(client::Client* client
       co_return items.error();
     }
     for (const client::Item& item : *items) {
+      if (!path.empty() && !filter.descends && !filter.only_repository &&
+          !MayConcern(item, ByteView(path).substr(path.rfind('/') + 1), wanted)) {
+        continue;
+      }
       auto listed = co_await ToListed(client, &names, &item);
       if (!listed.ok()) {
         co_return listed.error();

@@ -366,6 +366,7 @@ void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) c
   if (policy_.prepares_merges) {
     AddRevision(static_cast<uint32_t>(session), record);
     record->set_writer(machine_.substr(0, kMaxWriterBytes));
+    record->set_names_writer(client_->derives_tree());
   }
 }
 

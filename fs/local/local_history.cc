@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "fs/history/moments/change_groups.h"
 #include "fs/model/posix.h"
 #include "fs/names/paths.h"
 
@@ -233,6 +234,32 @@ Task<Errno> LocalHistory::RewindBelow(const history::RewindRequest* request) {
       const Errno done = co_await RewindShadow(&mapping, request);
       KVFS_CO_RETURN_IF_ERROR(done);
     }
+  }
+  co_return Errno();
+}
+
+Task<Errno> LocalHistory::UndoBelow(history::RewindRequest request,
+                                    const std::vector<Bytes>* directories,
+                                    const pb::ChangeGroup* group) {
+  constexpr uint32_t kMaxGroups = 1000;
+  if (shadows_->vfs() == nullptr) {
+    co_return Errno();
+  }
+  // `rm -r` may have deleted local files for a long time before it reached a shared one.
+  const Credentials reader{.uid = kLocalReader};
+  KVFS_CO_ASSIGN_OR_RETURN(const auto own,
+                           co_await shadows_->vfs()->history()->Changes("/", reader, kMaxGroups, 0));
+  int64_t first = group->wall_first();
+  for (const pb::ChangeGroup& local : own.groups()) {
+    if (local.wall_last() + moments::kGroupPauseMicros > group->wall_first()) {
+      first = std::min(first, local.wall_first());
+    }
+  }
+  request.at = first - 1;
+  for (const Bytes& directory : *directories) {
+    request.path = directory;
+    const Errno done = co_await RewindBelow(&request);
+    KVFS_CO_RETURN_IF_ERROR(done);
   }
   co_return Errno();
 }

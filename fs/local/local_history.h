@@ -35,6 +35,10 @@ class LocalHistory {
   // Follows the rewind of a shared directory. Brings back the local names below it, and earlier
   // versions of those that are files. It removes none, since a local file has no other copy.
   Task<Errno> RewindBelow(const history::RewindRequest* request);
+  // Follows an undo that has brought shared directories back, in the same way. `group` was undone.
+  Task<Errno> UndoBelow(history::RewindRequest request, const std::vector<Bytes>* directories,
+                        const pb::ChangeGroup* group);
+  bool HasNamesIn(Ino directory) const { return shadows_->Find(directory) != 0; }
 
  private:
   // A path of the local store, and the one that programs see for it.

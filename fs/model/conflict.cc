@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <cassert>
+#include <cctype>
 #include <cstdio>
+#include <format>
+#include <functional>
 #include <map>
 #include <tuple>
 
@@ -358,6 +361,40 @@ MergedDentry MergeDentry(std::vector<DentryVersion> versions) {
   return merged;
 }
 
+namespace {
+
+constexpr ByteView kMarkBegin = ".conflict-";
+constexpr ByteView kMarkEnd = "-########T######Z-########";  // # is a hexadecimal digit
+constexpr size_t kMaxMachineInMark = 20;  // shorter than kMarkEnd, which it so cannot contain
+
+// The result is harmless in a shell and in the name of a git branch.
+Bytes MachineInMark(ByteView machine) {
+  Bytes word(machine.substr(0, kMaxMachineInMark));
+  const auto is_plain = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-';
+  };
+  std::ranges::replace_if(word, std::not_fn(is_plain), '_');
+  return word;
+}
+
+}  // namespace
+
+std::optional<ByteView> LeadingConflictMark(ByteView text) {
+  const auto matches = [](unsigned char found, unsigned char wanted) {
+    return wanted == '#' ? std::isxdigit(found) != 0 : found == wanted;
+  };
+  if (!text.starts_with(kMarkBegin)) {
+    return std::nullopt;
+  }
+  const ByteView rest = text.substr(kMarkBegin.size(), kMaxMachineInMark + kMarkEnd.size());
+  const auto end = std::ranges::search(rest, kMarkEnd, matches);
+  const ByteView writer(rest.begin(), end.begin());
+  if (end.empty() || writer.empty() || writer.contains('.')) {
+    return std::nullopt;
+  }
+  return text.substr(0, kMarkBegin.size() + writer.size() + kMarkEnd.size());
+}
+
 Bytes ConflictName(ByteView name, const VersionStamp& stamp) {
   Bytes dot_bytes;
   PutFixed64(&dot_bytes, stamp.dot.epoch);
@@ -365,7 +402,8 @@ Bytes ConflictName(ByteView name, const VersionStamp& stamp) {
   return ConflictName(name, stamp, static_cast<uint32_t>(HashOf(dot_bytes)), kMaxNameBytes);
 }
 
-Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size_t max_bytes) {
+Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size_t max_bytes,
+                   ByteView machine) {
   Bytes stem(name);
   Bytes extension;
   const size_t dot = name.rfind('.');
@@ -374,10 +412,10 @@ Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size
     stem = Bytes(name.substr(0, dot));
     extension = Bytes(name.substr(dot));
   }
-  char mark[80];
-  std::snprintf(mark, sizeof mark, ".conflict-%08x-%s-%08x", static_cast<unsigned>(stamp.dot.epoch),
-                UtcText(stamp.time).c_str(), static_cast<unsigned>(hash));
-  const size_t room = max_bytes - std::min(max_bytes, Bytes(mark).size()) - extension.size();
+  const Bytes writer = machine.empty() ? std::format("{:08x}", static_cast<uint32_t>(stamp.dot.epoch))
+                                       : MachineInMark(machine);
+  const Bytes mark = std::format("{}{}-{}-{:08x}", kMarkBegin, writer, UtcText(stamp.time), hash);
+  const size_t room = max_bytes - std::min(max_bytes, mark.size()) - extension.size();
   if (stem.size() > room) {
     size_t cut = room;
     while (cut > 0 && (static_cast<unsigned char>(stem[cut]) & 0xc0) == 0x80) {

@@ -110,8 +110,11 @@ std::string UtcText(client::HybridTime time);
 
 // `name.conflict-<node>-<time>-<hash>.ext`, at most kMaxNameBytes.
 Bytes ConflictName(ByteView name, const VersionStamp& stamp);
-// The same with a given hash, and at most `max_bytes`.
-Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size_t max_bytes);
+// The same with a given hash, and at most `max_bytes`. A `machine` takes the place of <node>.
+Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size_t max_bytes,
+                   ByteView machine = {});
+// Returns the `.conflict-<node>-<time>-<hash>` with which `text` begins, if any.
+std::optional<ByteView> LeadingConflictMark(ByteView text);
 inline bool IsConflictName(ByteView name) { return name.find(".conflict-") != ByteView::npos; }
 
 // The number of a conflict copy: of kCopyInoBit and up, which AllocateInode never reaches.

@@ -109,6 +109,7 @@ void CopyHistory(const pb::Inode& from, pb::Inode* to) {
   to->set_allocated_appends(from.has_appends() ? new pb::Appends(from.appends()) : nullptr);
   *to->mutable_lineage() = from.lineage();
   to->set_writer(from.writer());
+  to->set_names_writer(from.names_writer());
   to->set_digest(from.digest());
   *to->mutable_earlier() = from.earlier();
   to->set_is_shared_memory(from.is_shared_memory());

@@ -48,7 +48,7 @@ Task<void> ConflictWatch::Poll() {
     seen_.insert(item.ck);
     if (!before_.contains(item.ck) && ++found <= kMostReportsPerPoll) {
       const std::string text = co_await TextOf(client_, &note);
-      report_("new conflict: " + text + "; see `kvfs-admin conflicts list`");
+      report_("new conflict: " + text + "; see `kvfs conflicts`");
     }
   }
   count_ += found;

@@ -172,6 +172,7 @@ std::vector<DatabaseFamily::Member> DatabaseFamily::Stamp(Event event, pb::Inode
       AddRevision(static_cast<uint32_t>(session), database);
       database->mutable_edition()->set_time(now);
       database->set_writer(file->writer());
+      database->set_names_writer(file->names_writer());
     }
     others.push_back(*database_);
   }

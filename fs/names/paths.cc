@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "fs/model/inode_store.h"
+#include "fs/model/item_pages.h"
+#include "fs/model/keys.h"
 #include "fs/model/unions.h"
 
 namespace kvfs::fs {
@@ -43,6 +45,24 @@ Task<FsResult<std::string>> PathOfDirectory(client::Client* client, Ino director
     directory = self->record.sole_link().parent();
   }
   co_return path;
+}
+
+Task<FsResult<std::string>> PathOfFile(client::Client* client, const LoadedInode* file) {
+  pb::Link link = file->record.sole_link();
+  if (!file->record.has_sole_link()) {
+    const Bytes prefix = keys::LinkPrefix(file->ref.ino);
+    ItemPages pages(client, keys::DirectoryPk(file->ref.home), prefix, keys::PrefixEnd(prefix), 1);
+    KVFS_CO_ASSIGN_OR_RETURN(const auto items, co_await pages.Next());
+    if (!items.empty() && !link.ParseFromString(items.front().value())) {
+      co_return Errno(EIO);
+    }
+  }
+  if (file->record.nlink() == 0 || link.parent() == 0) {
+    co_return std::string();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const std::string directory,
+                           co_await PathOfDirectory(client, link.parent()));
+  co_return directory.starts_with('?') ? std::string() : directory + "/" + link.name();
 }
 
 }  // namespace kvfs::fs

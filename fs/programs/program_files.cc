@@ -1,24 +1,19 @@
 #include "fs/programs/program_files.h"
 
-#include <algorithm>
-#include <cctype>
+#include "fs/model/conflict.h"
 
 namespace kvfs::fs {
 
 std::string WithoutConflictMarks(std::string_view path) {
-  constexpr std::string_view kMark = ".conflict-########-########T######Z-########";
-  const auto matches = [](unsigned char found, unsigned char wanted) {
-    return wanted == '#' ? std::isxdigit(found) != 0 : found == wanted;
-  };
-  const size_t name_begin = path.rfind('/') + 1;
-  std::string name(path.substr(name_begin));
-  for (;;) {
-    const auto mark = std::search(name.begin(), name.end(), kMark.begin(), kMark.end(), matches);
-    if (mark == name.end()) {
-      return std::string(path.substr(0, name_begin)) + name;
+  std::string plain(path);
+  for (size_t at = path.rfind('/') + 1; at < plain.size();) {
+    if (const auto mark = LeadingConflictMark(std::string_view(plain).substr(at))) {
+      plain.erase(at, mark->size());
+    } else {
+      ++at;
     }
-    name.erase(mark, mark + kMark.size());
   }
+  return plain;
 }
 
 std::string_view WithoutGitWorktree(std::string_view path) {

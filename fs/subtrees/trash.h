@@ -22,8 +22,6 @@
 
 namespace kvfs::fs {
 
-inline constexpr ByteView kSnapshotsName = ".snapshots";
-
 class Trash {
  public:
   // Told of each name that is put into a directory. Must not wait.

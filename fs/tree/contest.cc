@@ -25,10 +25,16 @@ std::optional<Slot> SlotInMark(ByteView name) {
   constexpr ByteView kBeforeHash = ".conflict-00000000-20260131T235959Z-";
   constexpr size_t kDigits = 8;
   const size_t mark = name.rfind(".conflict-");
-  if (mark == ByteView::npos || name.size() < mark + kBeforeHash.size() + kDigits) {
+  if (mark == ByteView::npos) {
     return std::nullopt;
   }
-  const char* const digits = name.data() + mark + kBeforeHash.size();
+  // Any other name with digits at the place of an id's hash is stored in that slot too.
+  const std::optional<ByteView> whole = LeadingConflictMark(name.substr(mark));
+  const size_t end = mark + (whole.has_value() ? whole->size() : kBeforeHash.size() + kDigits);
+  if (name.size() < end) {
+    return std::nullopt;
+  }
+  const char* const digits = name.data() + end - kDigits;
   Slot slot = 0;
   const bool is_hash = std::from_chars(digits, digits + kDigits, slot, 16).ptr == digits + kDigits;
   return is_hash ? std::optional(slot) : std::nullopt;
@@ -251,8 +257,9 @@ class Referee {
       }
     }
     constexpr client::HybridTime kSecond = client::HybridTime{1000} << 16;
+    const ByteView machine = record(i).names_writer() ? ByteView(record(i).writer()) : ByteView();
     for (VersionStamp stamp = FromProto(claim(i).place().named_by());; stamp.time += kSecond) {
-      Bytes other = ConflictName(name, stamp, arena_.slot, kRoom);
+      Bytes other = ConflictName(name, stamp, arena_.slot, kRoom, machine);
       if (taken_.insert(other).second) {
         return other;
       }

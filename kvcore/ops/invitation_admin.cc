@@ -294,7 +294,7 @@ Task<Result<InvitationAdmin::Placed>> InvitationAdmin::Place(Grant grant) {
     co_return Status::Unavailable(
         "adding a machine needs more than half of the present ones, but only " +
         std::to_string(votes) + " of " + std::to_string(voters.size()) +
-        " are reachable; start the others, or remove a lost one with `kvfs-admin remove`");
+        " are reachable; start the others, or remove a lost one with `kvfs remove`");
   }
   placed.grant = std::move(grant);
   co_return placed;

@@ -48,6 +48,15 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
     peer->set_last_seen_millis(lag.last_seen_millis);
     peer->set_held_bytes(lag.held_bytes);
     peer->set_lacks_content(journal.shared().progress->LacksContent(lag.node));
+    if (lag.transfer.has_value()) {
+      admin::FileTransfer* const transfer = peer->mutable_transfer();
+      transfer->set_is_receiving(lag.transfer->direction ==
+                                 replication::TransferDirection::kReceiving);
+      transfer->set_home(lag.transfer->latest.home);
+      transfer->set_ino(lag.transfer->latest.ino);
+      transfer->set_done_chunks(lag.transfer->latest.position + 1);
+      transfer->set_chunks_per_second(lag.transfer->chunks_per_second);
+    }
     if (lag.is_reachable) {
       *peer->mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->StuckOn(lag.node));
     }

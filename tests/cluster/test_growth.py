@@ -167,6 +167,7 @@ class Datacentres(unittest.TestCase):
         cluster.kill(3)
         cluster_harness.write(file, "after")
         cluster.admin(1, "leave", "3", "--wait")
+        self.assertIn("out of the layout already", cluster.admin(1, "leave", "3", "--wait"))
         ring = json.loads(cluster.admin(1, "ring", "--json"))
         self.assertEqual([member["node_id"] for member in ring["members"]], [1, 2])
         # A change of one thing leaves the others as they are.

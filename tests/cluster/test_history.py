@@ -103,7 +103,9 @@ class Standalone(OnAMount, unittest.TestCase):
         versions = json.loads(self.shell("kvfs history f --json"))["versions"]
         self.assertEqual([(one["change"], one["size"]) for one in versions],
                          [("truncated", 2), ("written", 3), ("replaced", 5), ("deleted", 2)])
-        listed = [shlex.quote(line[:19]) for line in self.shell("kvfs history f").splitlines()[1:]]
+        lines = self.shell("kvfs history f").splitlines()[1:]
+        self.assertEqual([line.split()[2] for line in lines], ["created", "saved", "saved", "saved", "deleted"])
+        listed = [shlex.quote(line[:19]) for line in lines[1:]]
         self.assertEqual([self.shell(f"kvfs history f --print --at {when}") for when in listed],
                          ["1\n", "22\n", "22\n3\n", "3\n"])
         self.assertIn("-1\n+4\n", self.shell(f"echo 4 > f; kvfs history f --diff --at {listed[0]}", code=1))

@@ -120,7 +120,7 @@ class Joining(Household):
         self.assertIn("joined as laptop", joined.stdout)
         self.assertIn("works offline", joined.stdout)
         self.assert_syncs(2, 1)
-        self.assertIn("node 2 (laptop): up to date", self.kvfs(1, "sync", self.path(1)).stdout)
+        self.assertIn("laptop (id 2): up to date", self.kvfs(1, "sync", self.path(1)).stdout)
         self.assertRegex(self.admin(2, "status").stdout, r"1 +desktop +UN")
         keys = json.loads(self.admin(1, "keys", "list", "--json").stdout)["keys"]
         self.assertEqual([key["name"] for key in keys], ["desktop", "laptop"])
@@ -214,7 +214,9 @@ class Joining(Household):
         write(allow, "7 " + self.call(1, "kvfs-admin", "keygen", key).stdout)
         self.kvfs(1, "mount", "--data", self.data(1), self.path(1), "--key", key, "--allow", allow,
                   "--listen", "0.0.0.0:7101")
-        self.assertIn("(node 8)", self.join(2, self.invite()).stdout)
+        self.join(2, self.invite())
+        machines = json.loads(self.kvfs(2, "machines", self.path(2), "--json").stdout)["machines"]
+        self.assertEqual([one["node_id"] for one in machines if one["is_self"]], [8])
         self.assert_syncs(2, 1)
         self.assert_syncs(1, 2)
 
@@ -284,7 +286,7 @@ class LostMachines(Household):
 
     def test_one_of_two_is_removed_and_locked_out(self):
         self.assertIn("is running", self.admin(1, "remove", "laptop", code=1).stderr)
-        self.assertIn("node 2 (laptop)", self.admin(1, "remove", "lapdog", code=1).stderr)
+        self.assertIn("laptop (id 2)", self.admin(1, "remove", "lapdog", code=1).stderr)
         self.lose(2)
         self.assertIn("revoked its key", self.admin(1, "remove", "laptop").stdout)
         self.assertEqual(list(self.nodes(1)), ["desktop"])
@@ -327,7 +329,7 @@ class ThreeMachines(Household):
         key = os.path.join(self.home(3), "disk.key")
         self.call(3, "kvfs-admin", "keygen", "--encryption", key)
         joined = self.join(3, self.invite(), "-o", f"encryption_key={key}")
-        self.assertIn("joined as tablet-2 (node 4)", joined.stdout)
+        self.assertIn("joined as tablet-2;", joined.stdout)
         self.assertIn("kvfs remove tablet", joined.stderr)
         self.assertTrue(os.path.exists(os.path.join(self.data(3), "KEY")))
         self.admin(2, "remove", "tablet")

@@ -24,7 +24,7 @@ class Removing(test_joining.Household):
         self.lose(2)
         self.assertIn("add --force", self.remove(1, "tablet", code=1).stderr)
         said = self.remove(1, "--force", "tablet").stdout
-        self.assertIn("node 2 (laptop) has not heard", said)
+        self.assertIn("laptop (id 2) has not heard", said)
         self.assertIn("still has every file", said)
         self.assertIn("tablet removed", self.status(1))
         write(self.path(1, "secret"), "later")
@@ -115,7 +115,7 @@ class Removing(test_joining.Household):
         self.assertIn("is running this command", self.remove(1, "--force", "desktop", code=1).stderr)
         self.remove(1, "tablet")
         self.assertIn("tablet is locked out, but still counts", self.status(1))
-        self.assertIn("tablet (removed)", self.kvfs(1, "machines", self.path(1)).stdout)
+        self.assertRegex(self.kvfs(1, "machines", self.path(1)).stdout, "tablet .* removed")
         self.lose(1)
         for machine in (1, 2):
             self.kvfs(machine, "mount", self.path(machine))

@@ -96,7 +96,7 @@ class Probe:
     def commands(self, *words: str) -> None:
         """Notes the options of a command from its help, and those of its subcommands."""
         name = " ".join(words)
-        done = run([binary(words[0]), *words[1:], "--help"])
+        done = run([binary(words[0]), *words[1:], *(["help", "all"] if name == "kvfs" else ["--help"])])
         self.facts.add(f"command {name}")
         text = done.stdout.split("\nExamples:")[0]
         for flags, value in re.findall(r"^  (-[\w-]+(?:, -[\w-]+)?)( \[?[A-Z])?", text, re.M):

@@ -20,7 +20,7 @@ inline Listing ListingOf(Machine& machine) {
   Listing listing;
   for (const auto& [path, what] : tree) {
     const auto below = tree.lower_bound(path + "/");
-    static const std::regex kMark(R"(\.conflict-\w{8}-\w{16}-\w{8})");
+    static const std::regex kMark(R"(\.conflict-[\w-]+?-\w{16}-\w{8})");
     const std::string plain = std::regex_replace(path, kMark, "");
     if (what != "dir" || below == tree.end() || !below->first.starts_with(path + "/")) {
       listing.emplace(plain == path ? path : plain + "~", what == "dir" ? "/" : what.substr(5));

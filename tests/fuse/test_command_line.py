@@ -22,7 +22,7 @@ def call(program: str, *words: str) -> subprocess.CompletedProcess[str]:
 
 
 def commands_of(program: str) -> set[str]:
-    listing = call(program, "--help").stdout.partition("\nOptions:")[0]
+    listing = call(program, "help", *(["all"] if program == "kvfs" else [])).stdout.partition("\nOptions:")[0]
     return set(re.findall(r"^  ([a-z-]+)(?:  |$)", listing, re.M)) - {"help", "version"}
 
 
@@ -69,6 +69,15 @@ class Usage(unittest.TestCase):
             self.assertEqual(call(program, "help").stdout, call(program, "--help").stdout)
             self.assertEqual(call(program, "help", command).stdout, call(program, command, "--help").stdout)
             self.assertEqual(call(program, "version").stdout, call(program, "--version").stdout)
+
+    def test_help_fits_a_screen_and_help_all_has_the_rest(self) -> None:
+        text = call("kvfs", "--help").stdout
+        self.assertLessEqual(len(text.splitlines()), 24)
+        self.assertLessEqual(max(map(len, text.splitlines())), 80)
+        self.assertNotRegex(text, "kvfs-admin|key-value|node|quorum|partition")
+        everyday = set(re.findall(r"^  ([a-z-]+)  ", text, re.M))
+        self.assertLessEqual({"adopt", "join", "status", "undo", "resolve", "space"}, everyday)
+        self.assertLessEqual({"mount", "rewind", "backup"}, commands_of("kvfs") - everyday)
 
     def test_subcommands_have_their_own_heading(self) -> None:
         self.assertIn("\nCommands:\n  list ", call("kvfs-admin", "trash", "--help").stdout)

@@ -15,3 +15,7 @@ add_test(NAME manual.advice
          COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/test_advice.py
                  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(manual.advice PROPERTIES LABELS unit TIMEOUT 300)
+
+add_test(NAME manual.plain_words
+         COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/test_plain_words.py)
+set_tests_properties(manual.plain_words PROPERTIES LABELS unit TIMEOUT 60)

@@ -41,7 +41,8 @@ class Command(NamedTuple):
 def walk(directory: Path, *words: str) -> Iterator[Command]:
     """Yields the help of a command, then that of its subcommands."""
     # The texts are constants, wrapped at a fixed width. They are the same for every user and terminal.
-    text = subprocess.run([words[0], *words[1:], "--help"], executable=directory / words[0],
+    ask = ["help", "all"] if words == ("kvfs",) else ["--help"]
+    text = subprocess.run([*words, *ask], executable=directory / words[0],
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, encoding="utf-8",
                           check=True, timeout=30).stdout
     yield Command(words, text)

@@ -40,14 +40,14 @@ MNT_DETACH = 2
 TOKEN = r"kvfs1_\S+"
 VARYING = (
     TOKEN,
-    r"conflict-[0-9a-f]+-\d{8}T\d{6}Z-[0-9a-f]+",
+    r"(?<=-)\d{8}T\d{6}Z-[0-9a-f]+",
     r"layout \d+",
     r"\d+ (?:items|references)",
     r"[\d.]+ MiB \(\d+ %\)",  # depends on the version of Snappy
     r"(?<=\.\d )\d+(?= -$)",  # a node's incarnation, which rises whenever it was too slow to answer
 )
 # Commands that change nothing. They are repeated until the cluster has caught up with the page.
-POLLED = re.compile(r"(cat|ls|head|kvfs-admin (members|transfers))\b[^>]*")
+POLLED = re.compile(r"(cat|ls|head|kvfs machines|kvfs-admin (members|transfers))\b[^>]*")
 POLL_SECONDS = 60
 
 

@@ -129,7 +129,7 @@ void PrintTotals(const ImportFlags& flags, const ImportJob& job, const ImportTot
             (totals.failed == 0 ? "" : "; " + std::to_string(totals.failed) + " left out"));
   if (!conflicts.empty() && !flags.dry_run) {
     PrintLine("kept both versions of " + Plural(conflicts.size(), "file") +
-              "; see `kvfs-admin conflicts list`");
+              "; see `kvfs conflicts`");
   }
 }
 

@@ -512,7 +512,7 @@ Status Join(const JoinFlags& flags) {
                         Enrol(flags, invitation, places.data_directory, options, &key, &former));
   mountpoint.Keep();
   if (flags.only_enrols) {
-    PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + ")");
+    PrintLine("joined as " + self.name);
     return key.Forget();
   }
   // What the user hides with -o nonempty must not be brought in.
@@ -532,8 +532,8 @@ Status Join(const JoinFlags& flags) {
   }
   // From here on a second run finds the store in the cluster, and does not ask for a place.
   KVFS_RETURN_IF_ERROR(key.Forget());
-  PrintLine("joined as " + self.name + " (node " + std::to_string(self.node) + "); " +
-            places.mountpoint + (self.is_read_only ? " is mounted read-only" : " is mounted"));
+  PrintLine("joined as " + self.name + "; " + places.mountpoint +
+            (self.is_read_only ? " is mounted read-only" : " is mounted"));
   if (is_placed) {
     PrintLine("its store is in " + places.data_directory);
   }

@@ -109,7 +109,7 @@ class OtherFolders {
   // Returns whether it has removed the member.
   bool Treat(const Sighting& sighting) {
     std::fflush(stdout);
-    const std::string label = NodeLabel(sighting.key.node_id(), sighting.key.name());
+    const std::string label = MachineLabel(sighting.key.node_id(), sighting.key.name());
     if (!sighting.is_same) {
       PrintError(kRemoveProgram, sighting.folder + " has " + label +
                                      ", which may be another machine; if it is the same one, run " +
@@ -189,7 +189,7 @@ Result<int> RemoveEverywhere(const AdminFlags& flags, const RemoveFlags& remove,
     if (is_repeated && flags.json) {
       report = {{"node_id", lost->node_id()}, {"name", lost->name()}};
     } else if (is_repeated) {
-      PrintLine(NodeLabel(lost->node_id(), lost->name()) + " is removed already");
+      PrintLine(MachineLabel(lost->node_id(), lost->name()) + " is removed already");
     }
   }
   OtherFolders others(flags.json, remove.force, all);

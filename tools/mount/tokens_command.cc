@@ -49,7 +49,7 @@ Status TokensCommand(const TokensFlags& flags) {
   auto& tokens = *response.mutable_tokens()->mutable_tokens();
   if (tokens.empty() && !wanted->revoke().empty()) {
     return Status::NotFound("this machine has no unused token " + wanted->revoke() +
-                            "; run the command where `kvfs invite` ran, or `kvfs-admin remove` if "
+                            "; run the command where `kvfs invite` ran, or `kvfs remove` if "
                             "a machine has joined with it");
   }
   std::sort(tokens.begin(), tokens.end(),

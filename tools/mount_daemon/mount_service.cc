@@ -48,6 +48,7 @@
 #include "tools/mount_daemon/admin/filesystem_admin.h"
 #include "tools/mount_daemon/admin/history_admin.h"
 #include "tools/mount_daemon/admin/journal_admin.h"
+#include "tools/mount_daemon/admin/largest_files_admin.h"
 #include "tools/mount_daemon/admin/local_admin.h"
 #include "tools/mount_daemon/admin/still_tree_admin.h"
 #include "tools/mount_daemon/allocator.h"
@@ -457,7 +458,7 @@ class MountServiceImpl final : public MountService {
       job_status_.RegisterWith(&admin_);
     }
     if (local_first_ != nullptr) {
-      journal_admin_.emplace(own_node_->cluster_node(), vfs_.get());
+      journal_admin_.emplace(own_node_->cluster_node(), store_client(), vfs_.get());
       journal_admin_->RegisterWith(&admin_);
       const CacheAdmin::Parts cache{own_node_->cluster_node(), store_client(), vfs_->on_demand(),
                                     places_.data_directory};
@@ -477,6 +478,8 @@ class MountServiceImpl final : public MountService {
                               options_.fuse.ids);
     filesystem_admin_->set_local_paths(local_paths_);
     filesystem_admin_->RegisterWith(&admin_);
+    admin_.Register(ops::AdminCommand::kLargestFiles,
+                    &largest_files_admin_.emplace(store_client(), vfs_.get()));
     copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_),
                         places_.data_directory);
     RemoveUnfinishedClones();
@@ -724,6 +727,7 @@ class MountServiceImpl final : public MountService {
   std::optional<CopyAdmin> copy_admin_;
   std::optional<StillTreeAdmin> still_tree_admin_;
   std::optional<HistoryAdmin> history_admin_;
+  std::optional<LargestFilesAdmin> largest_files_admin_;
   std::optional<MountObservation> observation_;
   std::optional<ProcessAdmin> process_admin_;
   ops::AdminService admin_;

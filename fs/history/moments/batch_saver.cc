@@ -83,6 +83,16 @@ bool BatchSaver::ReplacesRestedValue() const {
   });
 }
 
+bool BatchSaver::ReplacesOthersValue() const {
+  return std::ranges::any_of(items_, [this](const auto& one) {
+    const Subject& subject = one.second.subject;
+    const auto found = changed_->find(one.first);
+    // All machines that work in a directory change its times.
+    return subject.owner != subject.home && found != changed_->end() &&
+           found->second.author != change_.author;
+  });
+}
+
 Status BatchSaver::ReadBefore(Item* item) const {
   if (!std::exchange(item->is_read, true)) {
     KVFS_ASSIGN_OR_RETURN(item->before, rows_->At(item->subject.home, item->subject.ck, kPresent));
@@ -180,6 +190,7 @@ Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t t
   assert(tag != kPresent && "a row belongs to a moment that was taken");
   const auto [changed, is_first] = changed_->try_emplace(subject);
   changed->second.at = at_;
+  changed->second.author = change_.author;
   if (item.subject.is_record() && !changed->second.was_absent) {
     KVFS_ASSIGN_OR_RETURN(const auto after, NewValue(item.stored));
     if (!IfShown(after).has_value()) {  // its chunks are dropped later, but are history from now on
@@ -208,6 +219,10 @@ Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t t
     usage_.set_versions(usage_.versions() + (IsVersion(item.subject, *saved) ? 1 : 0));
   }
   changed->second.was_absent = !saved.has_value();
+  if (!saved.has_value() && item.subject.is_entry()) {
+    saved = Saved();
+    saved->set_was_absent(true);
+  }
   Put(RowKey(subject, tag), saved);
   return Status::Ok();
 }

@@ -13,6 +13,7 @@ namespace kvfs::fs::moments {
 // further changes need neither a read nor a row.
 struct ChangedItem {
   int64_t at = 0;  // of the last change
+  uint64_t author = 0;  // the same
   bool was_absent = false;
 };
 using ChangedItems = std::unordered_map<Bytes, ChangedItem>;
@@ -25,6 +26,8 @@ class BatchSaver {
 
   // Whether the batch replaces a value that no moment has seen although it has rested.
   bool ReplacesRestedValue() const;
+  // Whether it changes a name or a file that another machine has changed since the latest moment.
+  bool ReplacesOthersValue() const;
   // Returns whether the batch changes what programs see. Unless `is_exact`, an item in `changed`
   // counts without being read. The caller may take a moment before Save() only if `is_exact`.
   Result<bool> Examine(bool is_exact);

@@ -1,6 +1,6 @@
 #include "fs/history/moments/changed_directories.h"
 
-#include "kvcore/model/keys.h"
+#include <algorithm>
 
 namespace kvfs::fs::moments {
 namespace {
@@ -46,16 +46,9 @@ class ChangeFinder {
   }
 
   Status AddLinks(InodeRef file) {
-    constexpr uint32_t kLinksPerPage = 1000;
-    const Bytes end = replication::PrefixEnd(keys::LinkPrefix(file.ino));
-    for (Bytes next = keys::LinkPrefix(file.ino); !next.empty();) {
-      pb::MomentReply page;
-      KVFS_RETURN_IF_ERROR(rows_->ScanAt(file.home, next, end, kLinksPerPage, kPresent, &page));
-      for (const pb::MomentReply::Item& item : page.items()) {
-        KVFS_ASSIGN_OR_RETURN(const pb::Link link, DecodeLink(item.value()));
-        KVFS_RETURN_IF_ERROR(AddDirectory(link.parent()));
-      }
-      next = page.more() && !page.items().empty() ? page.items().rbegin()->ck() + '\0' : Bytes();
+    KVFS_ASSIGN_OR_RETURN(const std::vector<pb::Link> links, rows_->PresentLinks(file));
+    for (const pb::Link& link : links) {
+      KVFS_RETURN_IF_ERROR(AddDirectory(link.parent()));
     }
     return Status::Ok();
   }
@@ -74,12 +67,28 @@ Result<std::optional<std::set<Ino>>> ChangedDirectories(const Rows& rows, int64_
     }
     return finder.directories().size() <= kMaxChangedDirectories;
   };
-  const Bytes items = PrefixOf(Table::kItem);
-  KVFS_RETURN_IF_ERROR(rows.Visit(items, replication::PrefixEnd(items), visit).status());
+  KVFS_RETURN_IF_ERROR(rows.VisitItems(visit));
   if (finder.directories().size() > kMaxChangedDirectories) {
     return std::optional<std::set<Ino>>();
   }
   return std::optional(std::move(finder.directories()));
+}
+
+Result<std::set<Ino>> InodesWithVersions(const Rows& rows) {
+  ChangeFinder finder(&rows);
+  std::set<Ino> files;
+  const Rows::Visitor visit = [&](ByteView key, const std::vector<Row>& saved) -> Result<bool> {
+    const Subject subject = ParseSubject(key);
+    const auto has_value = [](const Row& row) { return row.saved.has_value(); };
+    if ((subject.is_entry() || subject.is_record()) && std::ranges::any_of(saved, has_value)) {
+      files.insert(subject.owner);
+      KVFS_RETURN_IF_ERROR(finder.Add(subject));
+    }
+    return true;
+  };
+  KVFS_RETURN_IF_ERROR(rows.VisitItems(visit));
+  files.merge(finder.directories());
+  return files;
 }
 
 }  // namespace kvfs::fs::moments

@@ -12,4 +12,7 @@ namespace kvfs::fs::moments {
 // Returns nullopt if they are too many for one reply.
 Result<std::optional<std::set<Ino>>> ChangedDirectories(const Rows& rows, int64_t tag);
 
+// Returns the inodes that may have versions, and the directories that have them now below them.
+Result<std::set<Ino>> InodesWithVersions(const Rows& rows);
+
 }  // namespace kvfs::fs::moments

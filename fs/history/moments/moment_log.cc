@@ -142,6 +142,10 @@ bool MomentLog::IsDue(int64_t at, bool merges, const BatchSaver& saver) const {
   if (at - moments_.rbegin()->first >= kBusyMicros) {
     return true;
   }
+  // Otherwise one row would stand for the changes of two machines, and an undo would take back both.
+  if (saver.ReplacesOthersValue()) {
+    return true;
+  }
   // Otherwise a log that is written without a pause would hide all other saves.
   return saver.ReplacesRestedValue();
 }

@@ -4,6 +4,7 @@
 
 #include "fs/history/moments/changed_directories.h"
 #include "fs/history/moments/purge_orders.h"
+#include "fs/history/moments/recent_changes.h"
 #include "fs/history/moments/schedule.h"
 #include "fs/history/moments/versions.h"
 
@@ -100,6 +101,16 @@ Status MomentStore::Read(const pb::MomentRequest::Read& request, pb::MomentReply
   return is_intact ? Status::Ok() : Status::Unavailable("that moment has just left the history");
 }
 
+Status MomentStore::AnswerAboutChanges(const pb::MomentRequest& request, pb::MomentReply* reply) {
+  if (request.has_changes()) {
+    return RecentChanges(&rows_, &log_, request.changes().path()).List(request.changes(), reply);
+  }
+  if (request.has_undo()) {
+    return RecentChanges(&rows_, &log_, request.undo().path()).PlanUndo(request.undo(), reply);
+  }
+  return ListLargestVersions(rows_, request.largest(), reply);
+}
+
 Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joined,
                                  pb::MomentReply* reply) {
   using Request = pb::MomentRequest;
@@ -129,6 +140,13 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joine
                              co_await collector_.MakeRoom(request->make_room()));
     reply->set_is_freeing(is_freeing);
     co_return Status::Ok();
+  }
+  if (request->has_changes() || request->has_undo() || request->has_largest()) {
+    if (joined != 0) {  // the answers would reach back to before it joined
+      co_return Status::InvalidArgument("invalid request for history: only for the own machine");
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const auto guard, co_await collector_.Settle());
+    co_return AnswerAboutChanges(*request, reply);
   }
   if (request->has_list() || request->has_choose()) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto guard, co_await collector_.Settle());

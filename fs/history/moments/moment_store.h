@@ -22,6 +22,7 @@ class MomentStore final : public replication::TreeHistory {
 
  private:
   // `joined` is as in Serve().
+  Status AnswerAboutChanges(const pb::MomentRequest& request, pb::MomentReply* reply);
   Task<Status> Answer(const pb::MomentRequest* request, int64_t joined, pb::MomentReply* reply);
   Status Describe(int64_t joined, pb::MomentReply* reply) const;
   bool WasShownSince(int64_t tag, int64_t joined) const;

@@ -52,7 +52,22 @@ Result<std::optional<pb::SavedItem>> ParseSaved(ByteView stored) {
 
 Result<std::optional<Bytes>> ValueOfRow(ByteView stored) {
   KVFS_ASSIGN_OR_RETURN(auto saved, ParseSaved(stored));
-  return saved.has_value() ? std::optional(std::move(*saved->mutable_value())) : std::nullopt;
+  if (!saved.has_value() || saved->was_absent()) {
+    return std::optional<Bytes>();
+  }
+  return std::optional(std::move(*saved->mutable_value()));
+}
+
+Status LoadRow(ByteView stored, Row* row) {
+  KVFS_ASSIGN_OR_RETURN(row->saved, ParseSaved(stored));
+  if (row->saved.has_value()) {
+    row->wall_until = row->saved->wall_until();
+    row->author = row->saved->author();
+    if (row->saved->was_absent()) {
+      row->saved.reset();
+    }
+  }
+  return Status::Ok();
 }
 
 Result<std::optional<Bytes>> ValueOfItem(ByteView stored) {
@@ -213,6 +228,26 @@ Status Rows::ScanAt(Ino home, const Bytes& begin, const Bytes& end, uint32_t lim
   }
 }
 
+Result<std::vector<pb::Link>> Rows::PresentLinks(InodeRef file) const {
+  constexpr uint32_t kLinksPerPage = 1000;
+  std::vector<pb::Link> links;
+  const Bytes end = keys::PrefixEnd(keys::LinkPrefix(file.ino));
+  for (Bytes next = keys::LinkPrefix(file.ino); !next.empty();) {
+    pb::MomentReply page;
+    KVFS_RETURN_IF_ERROR(ScanAt(file.home, next, end, kLinksPerPage, kPresent, &page));
+    for (const pb::MomentReply::Item& item : page.items()) {
+      KVFS_ASSIGN_OR_RETURN(links.emplace_back(), DecodeLink(item.value()));
+    }
+    next = page.more() && !page.items().empty() ? page.items().rbegin()->ck() + '\0' : Bytes();
+  }
+  return links;
+}
+
+Status Rows::VisitItems(const Visitor& visit) const {
+  const Bytes items = PrefixOf(Table::kItem);
+  return Visit(items, keys::PrefixEnd(items), visit).status();
+}
+
 Result<std::vector<Row>> Rows::Of(const Bytes& subject) const {
   std::vector<Row> found;
   const auto take = [&found](ByteView /*subject*/, const std::vector<Row>& rows) {
@@ -236,7 +271,7 @@ Result<Bytes> Rows::Visit(const Bytes& begin, const Bytes& end, const Visitor& v
       Row& row = rows.emplace_back(
           Row{.tag = key.tag, .bytes = stored->key().size() + stored->value().size()});
       if (loads) {
-        KVFS_ASSIGN_OR_RETURN(row.saved, ParseSaved(stored->value()));
+        KVFS_RETURN_IF_ERROR(LoadRow(stored->value(), &row));
       } else if (!stored->value().empty()) {
         row.saved.emplace();
       }

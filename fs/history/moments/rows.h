@@ -65,6 +65,9 @@ struct Row {
   uint64_t bytes = 0;  // that it takes
   // Absent if the subject did not exist. Content and extended attributes are not loaded.
   std::optional<pb::SavedItem> saved{};
+  // As in pb::SavedItem, also for an entry that did not exist. The time is 0 if it is not known.
+  int64_t wall_until = 0;
+  uint64_t author = 0;
 };
 // Whether a listing shows the row. A deletion is the row of an entry, and not of the record too.
 bool IsVersion(const Subject& subject, const pb::SavedItem& saved);
@@ -87,12 +90,17 @@ class Rows {
   Status ScanAt(Ino home, const Bytes& begin, const Bytes& end, uint32_t limit, int64_t tag,
                 pb::MomentReply* reply) const;
 
+  // Returns the names of a file that has no sole link.
+  Result<std::vector<pb::Link>> PresentLinks(InodeRef file) const;
+
   // The oldest comes first.
   Result<std::vector<Row>> Of(const Bytes& subject) const;
   // Visits the subjects with keys in [begin, end) until `visit` returns false. Returns the key at
   // which to go on, which is `end` after the last.
   using Visitor = std::function<Result<bool>(ByteView subject, const std::vector<Row>& rows)>;
   Result<Bytes> Visit(const Bytes& begin, const Bytes& end, const Visitor& visit) const;
+  // The same for all items.
+  Status VisitItems(const Visitor& visit) const;
 
  private:
   const Host* const host_;

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "fs/history/entries/items.h"
+#include "fs/history/moments/changed_directories.h"
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::fs::moments {
@@ -76,8 +77,13 @@ Status VersionWalk::VisitDirectory(InodeRef ref, const std::vector<Row>& version
   }
   std::set<Bytes> entries;
   const Bytes table = NumberKey(Table::kItem, ref.ino);
-  const auto add = [&entries](ByteView subject, const std::vector<Row>& /*rows*/) {
-    entries.emplace(ParseSubject(subject).ck);
+  if (skips_unchanged_ && !with_versions_.has_value()) {
+    KVFS_ASSIGN_OR_RETURN(with_versions_, InodesWithVersions(*rows_));
+  }
+  const auto add = [&](ByteView subject, const std::vector<Row>& rows) {
+    if (!skips_unchanged_ || rows.size() > 1 || rows.front().saved.has_value()) {
+      entries.emplace(ParseSubject(subject).ck);
+    }
     return true;
   };
   KVFS_RETURN_IF_ERROR(
@@ -87,7 +93,10 @@ Status VersionWalk::VisitDirectory(InodeRef ref, const std::vector<Row>& version
     KVFS_RETURN_IF_ERROR(
         rows_->ScanAt(ref.ino, next, keys::DentryEnd(), kNamesPerScan, kPresent, &page));
     for (const pb::MomentReply::Item& item : page.items()) {
-      entries.insert(item.ck());
+      const Result<pb::Dentry> entry = DecodeDentry(item.value());
+      if (!skips_unchanged_ || (entry.ok() && with_versions_->contains(entry->ino()))) {
+        entries.insert(item.ck());
+      }
     }
     next = page.more() ? page.items().rbegin()->ck() + '\0' : Bytes();
   }

@@ -4,6 +4,8 @@
 
 #include <functional>
 #include <map>
+#include <optional>
+#include <set>
 
 #include "fs/history/moments/rows.h"
 
@@ -25,6 +27,10 @@ class VersionWalk {
 
   VersionWalk(const Rows* rows, const pb::MomentPath* path, bool descends, Visitor visit)
       : rows_(rows), wanted_(*path), descends_(descends), visit_(std::move(visit)) {}
+
+  // Leaves out the names that have no version at or below them, so that a large tree with a small
+  // history is quick.
+  void SkipUnchanged() { skips_unchanged_ = true; }
 
   // Returns whether the path exists, or has rows.
   Result<bool> Run();
@@ -49,6 +55,8 @@ class VersionWalk {
   const Visitor visit_;
   std::map<Ino, int64_t> seen_until_;  // of directories, and of files that have rows
   bool is_found_ = false;
+  bool skips_unchanged_ = false;
+  std::optional<std::set<Ino>> with_versions_;  // loaded at the first directory that is listed
 };
 
 // Erases the rows of a path and of everything below it, up to the path's `until_tag`.

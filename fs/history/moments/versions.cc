@@ -40,6 +40,10 @@ Result<std::optional<Versions::Version>> Versions::VersionOf(ByteView subject,
   if (!record.has_value()) {
     return std::optional<Version>();
   }
+  if (parsed.is_entry() && row.saved->cause() != history::Entry::REPLACED) {
+    KVFS_ASSIGN_OR_RETURN(const auto after, rows_->At(parsed.home, parsed.ck, row.tag + 1));
+    version->listed.set_is_name_reused(after.has_value());
+  }
   version->listed.set_author(row.saved->author());
   history::Entry& entry = *version->listed.mutable_entry();
   entry.set_cause(row.saved->cause());
@@ -66,7 +70,9 @@ Result<bool> Versions::Find(const pb::MomentPath& path, bool descends,
     }
     return Status::Ok();
   };
-  return VersionWalk(rows_, &path, descends, visit).Run();
+  VersionWalk walk(rows_, &path, descends, visit);
+  walk.SkipUnchanged();
+  return walk.Run();
 }
 
 Status Versions::List(const pb::MomentRequest::List& request, int64_t wall_since,

@@ -239,6 +239,28 @@ Task<FsResult<History::Listing>> History::List(Bytes path, Credentials reader, s
   co_return listing;
 }
 
+Task<FsResult<pb::MomentReply>> History::Changes(Bytes path, Credentials reader,
+                                                 uint32_t max_groups, uint32_t max_created) {
+  if (!parts_.recorder->uses_moments()) {
+    co_return pb::MomentReply();
+  }
+  pb::MomentRequest request;
+  *request.mutable_changes()->mutable_path() = MomentPathOf(*parts_.client, path, reader);
+  request.mutable_changes()->set_max_groups(max_groups);
+  request.mutable_changes()->set_max_created(max_created);
+  co_return co_await AskMoments(parts_.client, 0, &request);
+}
+
+Task<FsResult<pb::MomentReply>> History::Largest(Credentials reader, uint32_t limit) {
+  if (!parts_.recorder->uses_moments()) {
+    co_return pb::MomentReply();
+  }
+  pb::MomentRequest request;
+  *request.mutable_largest()->mutable_path() = MomentPathOf(*parts_.client, "", reader);
+  request.mutable_largest()->set_limit(limit);
+  co_return co_await AskMoments(parts_.client, 0, &request);
+}
+
 Task<FsResult<uint64_t>> History::Purge(Bytes path, Credentials reader) {
   co_await Flush();
   KVFS_CO_ASSIGN_OR_RETURN(const Listing listing, co_await List(path, reader, 0));
@@ -270,6 +292,14 @@ Task<FsResult<uint64_t>> History::Purge(Bytes path, Credentials reader) {
 
 // ---- Reading the past ----
 
+void History::OpenView(uint64_t node, const pb::MomentView& view, OpenPast* open) const {
+  open->client = std::make_unique<MomentClient>(parts_.client, node, view);
+  open->names =
+      std::make_unique<Namespace>(NamespaceOptions(), open->client.get(), parts_.env, nullptr);
+  open->past.client = open->client.get();
+  open->past.names = open->names.get();
+}
+
 Task<FsResult<History::OpenPast>> History::Open(const RewindRequest* request, bool protects) {
   OpenPast open;
   open.past.client = parts_.client;
@@ -291,11 +321,7 @@ Task<FsResult<History::OpenPast>> History::Open(const RewindRequest* request, bo
   KVFS_CO_ASSIGN_OR_RETURN(open.chosen,
                            co_await AskMoments(parts_.client, request->node, &question));
   const pb::MomentReply& chosen = open.chosen;
-  open.client = std::make_unique<MomentClient>(parts_.client, chosen.node(), chosen.view());
-  open.names =
-      std::make_unique<Namespace>(NamespaceOptions(), open.client.get(), parts_.env, nullptr);
-  open.past.client = open.client.get();
-  open.past.names = open.names.get();
+  OpenView(chosen.node(), chosen.view(), &open);
   if (chosen.has_first() && request->at < chosen.wall_reach()) {  // entries lead back from it
     open.chosen.clear_wall_since();
     open.chosen.clear_wall_until();
@@ -360,23 +386,71 @@ Task<FsResult<int64_t>> History::HoldPresent() {
   co_return held.view().tag();
 }
 
-Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
+Task<Errno> History::BeginRewind(bool is_dry_run, Rewound* outcome) {
   // History sees only what is committed, and the undo must have the buffered writes too.
   const Errno published = co_await parts_.files->PublishAll();
   KVFS_CO_RETURN_IF_ERROR(published);
-  const bool changes = !request->is_dry_run;
   outcome->began = WallMicros(parts_.env.clock);
   // The present gets a moment first, so that the rewind can itself be undone.
-  if (changes) {
+  if (!is_dry_run) {
     KVFS_CO_ASSIGN_OR_RETURN(outcome->began, co_await MarkPresent());
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(request, changes));
+  co_return Errno();
+}
+
+Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
+  const Errno begun = co_await BeginRewind(request->is_dry_run, outcome);
+  KVFS_CO_RETURN_IF_ERROR(begun);
+  KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(request, !request->is_dry_run));
   outcome->shown_since = open.chosen.wall_since();
   outcome->shown_until = open.chosen.wall_until();
+  co_return co_await RewindTo(&open.past, request, !request->to.has_value(), outcome);
+}
+
+Task<Errno> History::Undo(RewindRequest request, const pb::ChangeGroup* group, Rewound* outcome) {
+  // The check walks all paths, which the plan of a large undo has no time for.
+  constexpr int kMaxPathsCheckedInPlan = 500;
+  const Errno begun = co_await BeginRewind(request.is_dry_run, outcome);
+  KVFS_CO_RETURN_IF_ERROR(begun);
+  pb::MomentRequest question;
+  *question.mutable_undo()->mutable_path() =
+      MomentPathOf(*parts_.client, request.path, request.reader);
+  if (group != nullptr) {
+    *question.mutable_undo()->mutable_group() = *group;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await AskMoments(parts_.client, 0, &question));
+  if (!reply.has_plan()) {
+    co_return ENOMSG;
+  }
+  const pb::UndoPlan& plan = reply.plan();
+  outcome->undone = plan.group();
+  pb::MomentView view;
+  OpenPast after;
+  view.set_tag(plan.after_tag());
+  OpenView(reply.node(), view, &after);
+  OpenPast before;
+  view.set_tag(plan.before_tag());
+  OpenView(reply.node(), view, &before);
+  const Selection selection(plan);
+  before.past.selection = &selection;
+  before.past.after = &after.past;
+  request.path = "/";  // a move may lead out of the path that was named
+  const bool checks_use = !request.is_dry_run || plan.paths_size() <= kMaxPathsCheckedInPlan;
+  const Errno done = co_await RewindTo(&before.past, &request, checks_use, outcome);
+  if (request.is_dry_run) {
+    co_return done;
+  }
+  const auto ended = co_await MarkPresent();  // so that the undo is a group of its own
+  co_return done.ok() && !ended.ok() ? ended.error() : done;
+}
+
+Task<Errno> History::RewindTo(const Past* past, const RewindRequest* request, bool checks_use,
+                              Rewound* outcome) {
+  const bool changes = !request->is_dry_run;
   std::set<Bytes> changed;  // each directory comes before those in it
-  if (!request->to.has_value()) {
+  if (checks_use) {
     KVFS_CO_ASSIGN_OR_RETURN(outcome->in_use,
-                             co_await FindFileInUse(&parts_, *request, &open.past, &changed));
+                             co_await FindFileInUse(&parts_, *request, past, &changed));
     if (outcome->in_use.has_value()) {
       co_return Errno(ETXTBSY);
     }
@@ -390,7 +464,7 @@ Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
       KVFS_CO_RETURN_IF_ERROR(prepared);
     }
   }
-  Rewinder rewinder(&parts_, request, &open.past);
+  Rewinder rewinder(&parts_, request, past);
   const Errno done = co_await rewinder.Run();
   outcome->undo_path = rewinder.changed_path();
   parts_.run_jobs_soon();

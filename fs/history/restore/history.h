@@ -46,6 +46,10 @@ class History {
     uint64_t count = 0;
   };
   Task<FsResult<Listing>> List(Bytes path, Credentials reader, size_t limit);
+  // These two ask as pb::MomentRequest says. Their replies are empty if the store takes no moments.
+  Task<FsResult<pb::MomentReply>> Changes(Bytes path, Credentials reader, uint32_t max_groups,
+                                          uint32_t max_created);
+  Task<FsResult<pb::MomentReply>> Largest(Credentials reader, uint32_t limit);
   // Takes a moment, and returns its tag. Returns 0 if the store takes none or has no room.
   Task<FsResult<int64_t>> HoldPresent();
   // Returns the number of versions that it has erased.
@@ -67,9 +71,13 @@ class History {
     int64_t shown_since = 0;
     int64_t shown_until = 0;
     std::optional<FileInUse> in_use{};
+    pb::ChangeGroup undone{};
   };
   // Fails like Rewinder::Run(), or with ETXTBSY, having changed nothing, if a file is `in_use`.
   Task<Errno> Rewind(const RewindRequest* request, Rewound* outcome);
+  // Takes back a group of changes at the request's path; if `group` is null, the newest. Fails like
+  // Rewind(), or with ENOMSG if there is no such group. REQUIRES: the store takes moments.
+  Task<Errno> Undo(RewindRequest request, const pb::ChangeGroup* group, Rewound* outcome);
 
  private:
   // A Past with what it borrows.
@@ -91,6 +99,11 @@ class History {
   Task<FsResult<int64_t>> ReachOfEntries(const pb::HistorySetting* setting);
   Task<Errno> ListEntries(Bytes path, Credentials reader, size_t limit, Listing* listing);
   Task<FsResult<OpenPast>> Open(const RewindRequest* request, bool protects);
+  void OpenView(uint64_t node, const pb::MomentView& view, OpenPast* open) const;
+  // Commits what programs have written, and sets the time at which the rewind begins.
+  Task<Errno> BeginRewind(bool is_dry_run, Rewound* outcome);
+  Task<Errno> RewindTo(const Past* past, const RewindRequest* request, bool checks_use,
+                       Rewound* outcome);
   // Returns a time that names the present state from now on.
   Task<FsResult<int64_t>> MarkPresent();
 

@@ -6,6 +6,7 @@
 #include <set>
 #include <vector>
 #include "fs/history/entries/items.h"
+#include "fs/history/restore/selection.h"
 #include "fs/names/namespace.h"
 
 namespace kvfs::fs::history {
@@ -42,6 +43,9 @@ struct Past {
   Namespace* present = nullptr;
   // If it is known: the only directories in or below which the present differs.
   std::optional<std::set<Ino>> changed{};
+  // An undo has both: the paths that it takes back, and the tree as their changes have left it.
+  const Selection* selection = nullptr;
+  const Past* after = nullptr;
 };
 
 class PastTree {

@@ -12,6 +12,8 @@ namespace {
 constexpr size_t kFilesPerCommit = 128;
 constexpr uint64_t kBytesPerCommit = 512U << 10;
 
+}  // namespace
+
 bool HaveSameAccess(const pb::Inode& a, const pb::Inode& b) {
   return a.mode() == b.mode() && a.uid() == b.uid() && a.gid() == b.gid();
 }
@@ -22,8 +24,6 @@ bool HaveSameStamp(const pb::Inode& a, const pb::Inode& b) {
          MicrosOf(a.mtime()) == MicrosOf(b.mtime()) && a.mtime().set_at() == b.mtime().set_at() &&
          a.writer() == b.writer();
 }
-
-}  // namespace
 
 Restorer::Restorer(const Parts* parts, client::Client* past, bool rejoins_links)
     : parts_(parts),

@@ -10,6 +10,11 @@
 
 namespace kvfs::fs::history {
 
+// Whether two records have the same mode and owner.
+bool HaveSameAccess(const pb::Inode& a, const pb::Inode& b);
+// Whether they have the content of the same write.
+bool HaveSameStamp(const pb::Inode& a, const pb::Inode& b);
+
 class Restorer {
  public:
   // With `rejoins_links`, a hard link whose file is unchanged becomes a link to it again.

@@ -53,11 +53,12 @@ void Rewinder::Report(Kind kind, const Target& target, const Slot& slot) {
 }
 
 // One file's error must not keep the others from being restored. These errors would hit them too.
-Errno Rewinder::Tolerate(Errno error, const Bytes& path) const {
+Errno Rewinder::Tolerate(Errno error, const Bytes& path) {
   if (error.ok() || error == Errno(EINTR) || error == Errno(ETIMEDOUT) || error == Errno(ENOSPC) ||
       error == Errno(ECANCELED)) {
     return error;
   }
+  ++failures_;
   request_.report({Kind::kFailed, path, nullptr, error});
   return {};
 }
@@ -94,6 +95,11 @@ Task<Errno> Rewinder::Run() {
   }
   if (request_.to.has_value()) {
     path = SplitPath(*request_.to);
+    if (!fills_target && request_.to_names_file && !path.empty()) {
+      copied_as_.emplace(path.back(), slot.name);
+      slot.name = path.back();
+      path.pop_back();
+    }
     chain.erase(chain.begin(), chain.end() - 1);
   }
   KVFS_CO_ASSIGN_OR_RETURN(const Target target, co_await OpenPath(path, &chain));
@@ -103,13 +109,7 @@ Task<Errno> Rewinder::Run() {
   } else {
     KVFS_CO_ASSIGN_OR_RETURN(const Slot found, co_await ReadSlot(nullptr, &target, slot.name));
     slot.present = found.present;
-    std::set<Bytes> companions;  // without any, no content is read, which a thin machine may lack
-    for (const Bytes& name : CompanionsOf(slot.name)) {
-      const FsResult<Slot> beside = co_await ReadSlot(&chain.back(), &target, name);
-      if (!beside.ok() || beside->past.has_value() || beside->present.has_value()) {
-        companions.insert(name);
-      }
-    }
+    std::set<Bytes> companions = co_await FindCompanions(&chain.back(), &target, slot.name);
     done = co_await RewindFamily(&chain.back(), &target, slot, &companions);
   }
   const Errno flushed = co_await restorer_.Flush();
@@ -119,6 +119,19 @@ Task<Errno> Rewinder::Run() {
   co_return flushed.ok()
       ? Tolerate(done, fills_target ? target.path : target.path + "/" + slot.name)
       : flushed;
+}
+
+// Without any, no content is read, which a thin machine may lack.
+Task<std::set<Bytes>> Rewinder::FindCompanions(const PastFile* past, const Target* target,
+                                               Bytes name) {
+  std::set<Bytes> companions;
+  for (const Bytes& companion : CompanionsOf(name)) {
+    const FsResult<Slot> beside = co_await ReadSlot(past, target, companion);
+    if (!beside.ok() || beside->past.has_value() || beside->present.has_value()) {
+      companions.insert(companion);
+    }
+  }
+  co_return companions;
 }
 
 Task<FsResult<Rewinder::Target>> Rewinder::OpenPath(std::vector<Bytes> path,
@@ -160,18 +173,25 @@ Task<FsResult<bool>> Rewinder::IsBelow(const LoadedInode* directory, Ino ancesto
 // as when its name is taken, is copied like any other.
 Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
   std::set<Bytes> names;
-  const Errno listed = co_await AddDirectoryNames(source_.client, past->origin.ino, &names);
-  KVFS_CO_RETURN_IF_ERROR(listed);
+  const Selection* const selection = source_.selection;
+  if (selection != nullptr) {
+    names = selection->MovedNamesIn(target->path);
+  } else {
+    const Errno listed = co_await AddDirectoryNames(source_.client, past->origin.ino, &names);
+    KVFS_CO_RETURN_IF_ERROR(listed);
+  }
   std::erase_if(names, IsFormerUnit);
   ancestors_.push_back(past->origin.ino);
   for (const Bytes& name : names) {
     FsResult<Slot> slot = co_await ReadSlot(past, target, name);
-    if (!slot.ok() || !slot->past.has_value() || ancestors_.size() > kMaxDepth ||
+    if (!slot.ok() || !slot->past.has_value() || !slot->past->is_directory() ||
+        ancestors_.size() > kMaxDepth ||
         slot->past->source.record.is_frozen()) {
       continue;  // the walk that follows reports it
     }
     const auto moved = co_await LoadInode(parts_->client, slot->past->origin);
-    if (!slot->present.has_value() && moved.ok()) {
+    const bool may_move = selection == nullptr || selection->WasMoved(target->path + "/" + name);
+    if (!slot->present.has_value() && moved.ok() && may_move) {
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_inside, co_await IsBelow(&*moved, top_));
       Errno done = is_inside ? 0 : EXDEV;
       const pb::Link& from = moved->record.sole_link();
@@ -198,6 +218,7 @@ Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
 
 Task<FsResult<Rewinder::Target>> Rewinder::Enter(const Target* parent, const Slot* slot) {
   Target target{slot->present, parent->path + "/" + slot->name, !slot->present.has_value()};
+  target.is_selected_whole = target.is_new && IsSelected(*parent, slot->name);
   if (target.is_new && !request_.is_dry_run) {
     KVFS_CO_ASSIGN_OR_RETURN(target.inode, co_await restorer_.MakeDirectory(
                                                &*slot->past, parent->inode->ref, slot->name));
@@ -205,7 +226,10 @@ Task<FsResult<Rewinder::Target>> Rewinder::Enter(const Target* parent, const Slo
     KVFS_CO_RETURN_IF_ERROR(set);
   }
   if (target.is_new) {
-    Report(Kind::kRestored, target.path, &*slot->past);
+    request_.report({.kind = Kind::kRestored,
+                     .path = target.path,
+                     .version = &*slot->past,
+                     .is_new_directory = true});
   }
   co_return target;
 }
@@ -239,19 +263,15 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
     KVFS_CO_RETURN_IF_ERROR(moved);
   }
   std::set<Bytes> names;
-  TimeSpec mtime;
-  if (past != nullptr) {
-    KVFS_CO_ASSIGN_OR_RETURN(mtime, co_await past_.AddNames(past, &names));
-  }
+  // `only_brings_back` needs the present names for the companions that a database has got since.
+  const bool adds_present = is_in_place || (only_brings_back && !target->is_new);
+  KVFS_CO_ASSIGN_OR_RETURN(const TimeSpec mtime,
+                           co_await ListNames(past, target, adds_present, &names));
+  const Selection* const selection = target->is_selected_whole ? nullptr : source_.selection;
   Errno done;
-  if (only_brings_back && !target->is_new) {  // for the companions that a database has got since
-    done = co_await AddPresentNames(parts_->client, target->inode->ref.ino, &names);
-  }
-  if (is_in_place && past != nullptr) {  // first, so that no file shows under wider permissions
+  // First, so that no file shows under wider permissions.
+  if (is_in_place && past != nullptr && selection == nullptr) {
     done = co_await RewindAttributes(past, target);
-  }
-  if (is_in_place && done.ok()) {
-    done = co_await AddPresentNames(parts_->client, target->inode->ref.ino, &names);
   }
   std::erase_if(names, IsFormerUnit);
   if (origin == kRootIno) {
@@ -265,7 +285,9 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
     if (slot.ok() && only_brings_back && (!slot->past.has_value() || IsDirectory(slot->present))) {
       continue;
     }
-    if (slot.ok()) {
+    if (slot.ok() && selection != nullptr) {
+      done = co_await UndoFamily(past, target, std::move(*slot), &names);
+    } else if (slot.ok()) {
       done = co_await RewindFamily(past, target, std::move(*slot), &names);
     }
     done = Tolerate(slot.ok() ? done : slot.error(), target->path + "/" + name);
@@ -276,10 +298,34 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
     co_return Errno(ECANCELED);  // Run() returns the cause
   }
   KVFS_CO_RETURN_IF_ERROR(done);
-  if (past == nullptr || request_.is_dry_run || only_brings_back) {
+  if (past == nullptr || request_.is_dry_run || only_brings_back || selection != nullptr) {
     co_return Errno();
   }
   co_return co_await restorer_.SetMtime(target->inode->ref, mtime);
+}
+
+Task<FsResult<TimeSpec>> Rewinder::ListNames(const PastFile* past, const Target* target,
+                                             bool adds_present, std::set<Bytes>* names) {
+  TimeSpec mtime;
+  if (source_.selection != nullptr && !target->is_selected_whole) {
+    *names = source_.selection->NamesIn(target->path);
+    std::set<Bytes> databases;  // a companion goes back only with its database
+    for (const Bytes& name : *names) {
+      if (const auto companion = sqlite::ParseCompanion(name)) {
+        databases.insert(companion->database);
+      }
+    }
+    names->merge(databases);
+    co_return mtime;
+  }
+  if (past != nullptr) {
+    KVFS_CO_ASSIGN_OR_RETURN(mtime, co_await past_.AddNames(past, names));
+  }
+  if (adds_present) {
+    const Errno listed = co_await AddPresentNames(parts_->client, target->inode->ref.ino, names);
+    KVFS_CO_RETURN_IF_ERROR(listed);
+  }
+  co_return mtime;
 }
 
 Task<FsResult<Rewinder::Slot>> Rewinder::ReadSlot(const PastFile* past, const Target* target,
@@ -289,7 +335,11 @@ Task<FsResult<Rewinder::Slot>> Rewinder::ReadSlot(const PastFile* past, const Ta
   }
   Slot slot{.name = name};
   if (past != nullptr) {
-    KVFS_CO_ASSIGN_OR_RETURN(slot.past, co_await past_.Find(past, name));
+    Bytes past_name = name;
+    if (copied_as_.has_value()) {  // all names are then the copy's, or those of its companions
+      past_name.replace(0, copied_as_->first.size(), copied_as_->second);
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(slot.past, co_await past_.Find(past, std::move(past_name)));
   }
   if (const auto pretended = pretended_.find({target->is_new ? 0 : target->inode->ref.ino, name});
       pretended != pretended_.end()) {
@@ -312,6 +362,10 @@ Task<Errno> Rewinder::RewindFamily(const PastFile* past, const Target* target, S
     KVFS_CO_ASSIGN_OR_RETURN(head, co_await restorer_.Read(&*slot.past, 0, sqlite::kMagicBytes));
   }
   if (!sqlite::IsDatabase(head)) {
+    if (!IsSelected(*target, slot.name) && !IsDirectory(slot.present) &&
+        !(slot.past.has_value() && slot.past->is_directory())) {
+      co_return Errno();  // its name only looks like that of a selected companion's database
+    }
     co_return co_await RewindSlot(target, std::move(slot), false);
   }
   for (const Bytes& name : beside) {
@@ -413,8 +467,19 @@ Task<Errno> Rewinder::Remove(const Target* target, const Slot* slot) {
     if (!past_.MayRead(slot->present->record)) {
       co_return EACCES;
     }
+    const size_t failures = failures_;
     const Errno emptied = co_await RewindDirectory(nullptr, &below);
     KVFS_CO_RETURN_IF_ERROR(emptied);
+    if (!IsSelected(*target, slot->name)) {
+      co_return slot->past.has_value() ? EALREADY : 0;
+    }
+    if (source_.selection != nullptr) {
+      if (failures != failures_) {
+        co_return EALREADY;
+      }
+      const Errno checked = co_await CheckOnlySelectedNames(&below);
+      KVFS_CO_RETURN_IF_ERROR(checked);
+    }
   }
   if (!request_.is_dry_run) {
     const Errno removed =
@@ -423,6 +488,96 @@ Task<Errno> Rewinder::Remove(const Target* target, const Slot* slot) {
   }
   Report(Kind::kRemoved, *target, *slot);
   co_return Errno();
+}
+
+// ---- Undoing ----
+
+bool Rewinder::IsSelected(const Target& target, const Bytes& name) const {
+  return source_.selection == nullptr || target.is_selected_whole ||
+         source_.selection->Has(target.path + "/" + name);
+}
+
+Task<Errno> Rewinder::UndoFamily(const PastFile* past, const Target* target, Slot slot,
+                                 std::set<Bytes>* names) {
+  const bool is_selected = IsSelected(*target, slot.name);
+  if (IsDirectory(slot.present)) {
+    // Its names are judged one by one. Its permissions must not undo a later chmod.
+    if (is_selected && slot.past.has_value() && slot.past->is_directory()) {
+      const Target directory{.inode = slot.present, .path = target->path + "/" + slot.name};
+      const auto left = co_await LoadInode(source_.after->client, slot.present->ref);
+      if (left.ok() && HaveSameAccess(left->record, slot.present->record) &&
+          !source_.selection->IsContested(directory.path)) {
+        const Errno set = co_await RewindAttributes(&*slot.past, &directory);
+        KVFS_CO_RETURN_IF_ERROR(set);
+      }
+    }
+    co_return co_await RewindSlot(target, std::move(slot), false);
+  }
+  if (!is_selected && slot.present.has_value() && slot.past.has_value() &&
+      slot.past->is_directory()) {
+    co_return EALREADY;  // a file has taken the place of a directory on the way
+  }
+  const auto may_be_database = [](const pb::Inode& record) {
+    return groups::MayBeDatabase(record.mode(), record.size());
+  };
+  std::set<Bytes> companions;
+  if ((slot.past.has_value() && may_be_database(slot.past->source.record)) ||
+      (slot.present.has_value() && may_be_database(slot.present->record))) {
+    companions = co_await FindCompanions(past, target, slot.name);
+  }
+  Errno checked;
+  if (is_selected || !companions.empty()) {
+    checked = co_await CheckUnchangedSince(target, &slot);
+  }
+  for (const Bytes& name : companions) {
+    // Readers write the WAL index.
+    if (checked.ok() && sqlite::ParseCompanion(name)->kind != sqlite::Companion::kWalIndex) {
+      KVFS_CO_ASSIGN_OR_RETURN(const Slot companion, co_await ReadSlot(nullptr, target, name));
+      checked = co_await CheckUnchangedSince(target, &companion);
+    }
+  }
+  if (!checked.ok()) {
+    for (const Bytes& name : companions) {
+      names->erase(name);
+    }
+    co_return checked;
+  }
+  names->merge(companions);
+  co_return co_await RewindFamily(past, target, std::move(slot), names);
+}
+
+Task<Errno> Rewinder::CheckUnchangedSince(const Target* target, const Slot* slot) {
+  if (source_.selection->IsContested(target->path + "/" + slot->name)) {
+    co_return EALREADY;
+  }
+  if (!slot->present.has_value()) {
+    co_return Errno();
+  }
+  const pb::Inode& present = slot->present->record;
+  // An earlier run may have restored it.
+  if (slot->past.has_value() && HaveSameStamp(slot->past->source.record, present) &&
+      HaveSameAccess(slot->past->source.record, present)) {
+    co_return parts_->files->DirtyBytes(present.ino()) == 0 ? 0 : EALREADY;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto left,
+                           co_await FindPresent(source_.after->client, source_.after->names,
+                                                target->inode->ref.ino, slot->name));
+  const bool is_as_left = left.has_value() && HaveSameStamp(left->record, present) &&
+                          HaveSameAccess(left->record, present) &&
+                          parts_->files->DirtyBytes(present.ino()) == 0;
+  co_return is_as_left ? 0 : EALREADY;
+}
+
+Task<Errno> Rewinder::CheckOnlySelectedNames(const Target* directory) {
+  const Ino ino = directory->inode->ref.ino;
+  if (request_.has_local_names && request_.has_local_names(ino)) {
+    co_return EALREADY;
+  }
+  std::set<Bytes> names;
+  const Errno listed = co_await AddPresentNames(parts_->client, ino, &names);
+  KVFS_CO_RETURN_IF_ERROR(listed);
+  const auto is_selected = [&](const Bytes& name) { return IsSelected(*directory, name); };
+  co_return std::ranges::all_of(names, is_selected) ? 0 : EALREADY;
 }
 
 }  // namespace kvfs::fs::history

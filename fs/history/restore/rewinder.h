@@ -16,9 +16,12 @@ struct RewindStep {
   Kind kind = Kind::kUnchanged;
   Bytes path;
   const PastFile* version = nullptr;  // if it is restored
-  Errno error{};  // as of PastTree; EEXIST: another file is in the way of a copy
+  // As of PastTree. EEXIST: another file is in the way of a copy. EALREADY: an undo leaves it, because
+  // it has other changes too.
+  Errno error{};
   const LoadedInode* displaced = nullptr;  // if it is replaced or removed
   Ino directory = 0;                       // in which that was
+  bool is_new_directory = false;
 };
 
 struct RewindRequest {
@@ -28,12 +31,15 @@ struct RewindRequest {
   bool before_merge = false;  // go on from `at` to the last state before another machine's change
   // A directory for the file, or for what was in the directory. Nothing there is replaced.
   std::optional<Bytes> to{};
+  bool to_names_file = false;  // `to` is the path of the copy, unless a directory is copied
   // Of the entries directly in `path`, it removes none, and leaves the directories as they are.
   bool only_brings_back = false;
   bool is_dry_run = false;
   Credentials reader{};
   std::function<void(const RewindStep&)> report{};
   const std::atomic<bool>* is_cancelled = nullptr;
+  // An undo removes no directory for which this holds. May be empty.
+  std::function<bool(Ino)> has_local_names{};
 };
 
 class Rewinder {
@@ -57,6 +63,7 @@ class Rewinder {
     std::optional<LoadedInode> inode{};
     Bytes path{};
     bool is_new = false;
+    bool is_selected_whole = false;  // an undo brings it back with all that it held
   };
   // A name in a Target: what it is to lead to, and what it leads to.
   struct Slot {
@@ -77,6 +84,9 @@ class Rewinder {
   Task<FsResult<Target>> Enter(const Target* parent, const Slot* slot);
   // In these, a null `past` stands for a directory that did not exist.
   Task<Errno> RewindDirectory(const PastFile* past, const Target* target);
+  // Adds the names to look at, and returns the directory's mtime.
+  Task<FsResult<TimeSpec>> ListNames(const PastFile* past, const Target* target, bool adds_present,
+                                     std::set<Bytes>* names);
   Task<FsResult<Slot>> ReadSlot(const PastFile* past, const Target* target, Bytes name);
   Task<Errno> RewindFamily(const PastFile* past, const Target* target, Slot slot,
                            std::set<Bytes>* names);
@@ -86,10 +96,23 @@ class Rewinder {
   bool IsUntouched(const Slot& slot) const;
   Task<FsResult<bool>> IsUnchanged(const Slot* slot);
   Task<Errno> Remove(const Target* target, const Slot* slot);
+  // Returns those of a file's SQLite companions that exist now or did then.
+  Task<std::set<Bytes>> FindCompanions(const PastFile* past, const Target* target, Bytes name);
+
+  // These serve an undo. Without a selection, every path is selected.
+  bool IsSelected(const Target& target, const Bytes& name) const;
+  // Rewinds a name that the selection has led to, unless that would take back other changes too.
+  Task<Errno> UndoFamily(const PastFile* past, const Target* target, Slot slot,
+                         std::set<Bytes>* names);
+  // Fails with EALREADY unless the name is free, or leads to what the undone changes have left.
+  Task<Errno> CheckUnchangedSince(const Target* target, const Slot* slot);
+  // Fails with EALREADY unless the undo empties the directory.
+  Task<Errno> CheckOnlySelectedNames(const Target* directory);
+
   void Report(RewindStep::Kind kind, const Bytes& path, const PastFile* version = nullptr);
   void Report(RewindStep::Kind kind, const Target& target, const Slot& slot);
   // Reports an error of one path. Returns it if the rewind cannot go on.
-  Errno Tolerate(Errno error, const Bytes& path) const;
+  Errno Tolerate(Errno error, const Bytes& path);
 
   const Parts* const parts_;
   const RewindRequest& request_;
@@ -98,6 +121,9 @@ class Rewinder {
   Restorer restorer_;
   std::vector<Ino> ancestors_;  // the past directories that are being read
   Bytes changed_path_ = request_.path;
+  size_t failures_ = 0;
+  // If a file is copied under another name: that one, and its own.
+  std::optional<std::pair<Bytes, Bytes>> copied_as_;
   Ino top_ = 0;  // the present directory that is rewound
   // In a dry run, where MoveBack() would have put which directory, or taken one away.
   std::map<std::pair<Ino, Bytes>, std::optional<LoadedInode>> pretended_;

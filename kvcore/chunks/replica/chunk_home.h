@@ -17,6 +17,7 @@
 #include <optional>
 #include <vector>
 
+#include "kvcore/chunks/replica/transfer_meter.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/model/chunk_plan.h"
 #include "kvcore/model/epoch.h"
@@ -65,6 +66,7 @@ class ChunkHome {
   Task<Result<uint64_t>> Mark();
   // The observer is borrowed, and may be null.
   void SetObserver(ReferenceObserver* observer) { observer_ = observer; }
+  TransferMeter* transfers() { return &transfers_; }
 
   // For a caller that writes chunks in a batch of its own. PlanPut() requires the chunk's lock, and
   // fails like PlanChunk().
@@ -118,6 +120,7 @@ class ChunkHome {
   LocalStore* const store_;
   NumberSource* const dots_;
   std::atomic<ReferenceObserver*> observer_{nullptr};
+  TransferMeter transfers_;
   std::mutex hints_mutex_;              // guards the next
   std::optional<uint64_t> hint_count_;  // counted when first asked for; no less than there are
   std::vector<std::unique_ptr<env::AsyncMutex>> stripes_;

@@ -100,7 +100,7 @@ Task<Result<Bytes>> StorageService::Drop(pb::DropChunkRequest request) {
   co_return reply.SerializeAsString();
 }
 
-Task<Result<Bytes>> StorageService::Handle(Method method, Bytes body, Realm realm) {
+Task<Result<Bytes>> StorageService::Handle(Method method, Bytes body, Realm realm, uint64_t from) {
   switch (method) {
     case Method::kPutChunk: {
       KVFS_CO_ASSIGN_OR_RETURN(auto request, Read<pb::PutChunkRequest>(body));
@@ -118,6 +118,9 @@ Task<Result<Bytes>> StorageService::Handle(Method method, Bytes body, Realm real
       KVFS_CO_ASSIGN_OR_RETURN(const ChunkId id, ChunkIdOf(request.id()));
       KVFS_CO_ASSIGN_OR_RETURN(auto reply,
                                co_await chunks_->Read(id, request.offset(), request.size()));
+      if (request.has_syncs() && realm.is_everything()) {
+        chunks_->transfers()->Note(from, TransferDirection::kSending, request.syncs());
+      }
       size_t bytes = reply.data().size();
       for (int i = 0; i < request.more_size() && bytes < kReadBatchBytes; ++i) {
         KVFS_CO_ASSIGN_OR_RETURN(const ChunkId next, ChunkIdOf(request.more(i)));

@@ -18,7 +18,7 @@ class StorageService {
   // `realm`: what whoever asks is limited to; it counts for lines of work, and lists of chunks are
   // for nobody who is. Whoever knows a chunk's hash may read it. kInvalidArgument: not a request of
   // ours. Other errors: this node cannot do it now.
-  Task<Result<Bytes>> Handle(Method method, Bytes body, Realm realm = {});
+  Task<Result<Bytes>> Handle(Method method, Bytes body, Realm realm = {}, uint64_t from = 0);
 
  private:
   // These two also run the requests that are appended to `request` (pb::Batch).

@@ -46,6 +46,11 @@ Status DumpLog(std::unique_ptr<env::RandomAccessFile> file, const std::string& n
     if (!more) {
       break;
     }
+    if (record.empty()) {  // only carries a promise
+      line("promise at " + std::to_string(offset) + ": synced up to " +
+           std::to_string(reader.SyncedUpTo()));
+      continue;
+    }
     LogPayload payload;
     if (Status status = DecodeLogPayload(record, &payload); !status.ok()) {
       return status.Annotate(name + " at " + std::to_string(offset));

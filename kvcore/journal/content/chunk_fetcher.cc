@@ -161,6 +161,7 @@ Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::o
     KVFS_CO_RETURN_IF_ERROR(admitted);  // a full disk must not download in vain
     replication::pb::ReadChunkRequest read;
     read.set_id(put.id());
+    *read.mutable_syncs() = put.refs(0);
     Bytes body = read.SerializeAsString();
     const Result<Bytes> answer = co_await shared_.peers->Call(
         source.peer, replication::Method::kReadChunk, std::move(body), source.timeout_micros);
@@ -172,6 +173,8 @@ Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::o
     put.set_has_data(true);
   }
   fetched_bytes_ += put.data().size();
+  shared_.chunks->transfers()->Note(source.peer, replication::TransferDirection::kReceiving,
+                                    put.refs(0));
   const auto stored = co_await shared_.chunks->Put(std::move(put), record);
   co_return stored.status().code() == Code::kInvalidArgument
       ? Status::Corruption("the peer's chunk does not match its hash")

@@ -40,6 +40,9 @@ uint64_t RecordBytes(replication::LocalStore* store, const Frontier& own, const 
   return bytes;
 }
 
+// A transfer's rate is its mean over this time.
+constexpr int64_t kTransferWindowMicros = 10'000'000;
+
 // No node has the id 0.
 Bytes SeenKey() { return NumberKey(Table::kPeer, 0); }
 
@@ -67,6 +70,39 @@ void LagMeter::FollowRemovals(const Frontier& floor) {
   }
 }
 
+LagMeter::ChunkCounts LagMeter::CountChunks(env::NodeId node) const {
+  using replication::TransferDirection;
+  const replication::TransferMeter& meter = *shared_.chunks->transfers();
+  return {.micros = shared_.Now(),
+          .sent = meter.Read(node, TransferDirection::kSending).chunks,
+          .received = meter.Read(node, TransferDirection::kReceiving).chunks};
+}
+
+std::optional<Transfer> LagMeter::TransferOf(const PeerLag& lag, const Peer& peer) const {
+  using replication::TransferDirection;
+  if (!lag.is_reachable || peer.chunk_counts.empty()) {
+    return std::nullopt;
+  }
+  const ChunkCounts now = CountChunks(lag.node);
+  const bool is_sending = lag.behind.changes > 0 && now.sent > peer.chunk_counts.front().sent;
+  const auto count = is_sending ? &ChunkCounts::sent : &ChunkCounts::received;
+  // The last sample before the first chunk, so that the quiet before it does not lower the rate.
+  ChunkCounts start = peer.chunk_counts.front();
+  for (const ChunkCounts& sample : peer.chunk_counts) {
+    if (sample.*count == start.*count) {
+      start = sample;
+    }
+  }
+  if (now.*count == start.*count || (!is_sending && lag.ahead == 0)) {
+    return std::nullopt;
+  }
+  const auto direction = is_sending ? TransferDirection::kSending : TransferDirection::kReceiving;
+  const double seconds = std::max(static_cast<double>(now.micros - start.micros) / 1e6, 1.0);
+  return Transfer{.direction = direction,
+                  .latest = shared_.chunks->transfers()->Read(lag.node, direction).latest,
+                  .chunks_per_second = static_cast<double>(now.*count - start.*count) / seconds};
+}
+
 std::vector<PeerLag> LagMeter::Measure() const {
   const Journal::Extent extent = shared_.journal->extent();
   const auto members = shared_.members->Get();
@@ -89,6 +125,7 @@ std::vector<PeerLag> LagMeter::Measure() const {
     const std::lock_guard lock(mutex_);
     if (const auto known = peers_.find(node); known != peers_.end()) {
       lag.last_seen_millis = std::max(lag.last_seen_millis, known->second.saved_seen_millis);
+      lag.transfer = TransferOf(lag, known->second);
       if (const auto& samples = known->second.samples; samples.size() > 1) {
         const int64_t millis = (samples.back().micros - samples.front().micros) / 1000;
         lag.bytes_per_second = (samples.back().received_bytes - samples.front().received_bytes) *
@@ -144,6 +181,11 @@ Status LagMeter::Update() {
     const std::lock_guard lock(mutex_);
     Peer& peer = peers_[node];
     AddSample(node, extent, &peer);
+    peer.chunk_counts.push_back(CountChunks(node));
+    while (peer.chunk_counts.back().micros - peer.chunk_counts.front().micros >
+           kTransferWindowMicros) {
+      peer.chunk_counts.pop_front();
+    }
     if (seen > peer.saved_seen_millis + (stays ? kSaveSeenMillis : 0)) {
       peer.saved_seen_millis = seen;
       has_news = true;

@@ -34,6 +34,7 @@ void Remember(const replication::ChunkId& id, std::set<replication::ChunkId>* id
 ReplyBuilder::ReplyBuilder(const Shared& shared, env::NodeId peer, const pb::FetchRequest* request,
                            StreamMemory* memory, const client::LocalReplica::BaseFinder* find_bases)
     : shared_(shared),
+      peer_(peer),
       store_(shared.journal->store()),
       request_(request),
       memory_(memory),
@@ -136,6 +137,7 @@ Task<void> ReplyBuilder::AddChunk(const pb::Reference* put) {
   chunk.set_id(put->id());
   bool is_delta = false;
   if (!chunk.is_gone()) {
+    shared_.chunks->transfers()->Note(peer_, replication::TransferDirection::kSending, put->ref());
     is_delta = co_await TryDelta(RefOf(*put), &chunk);
   }
   bytes_ += std::max<uint64_t>(chunk.ByteSizeLong(), is_delta ? kDeltaBytes : 0);

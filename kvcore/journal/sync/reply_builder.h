@@ -41,6 +41,7 @@ class ReplyBuilder {
   bool PeerHas(const replication::ChunkId& id, const replication::ChunkRef& ref) const;
 
   const Shared& shared_;
+  const env::NodeId peer_;
   replication::LocalStore* const store_;
   const pb::FetchRequest* const request_;
   StreamMemory* const memory_;

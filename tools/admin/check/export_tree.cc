@@ -18,6 +18,7 @@
 #include "tools/backup/entry_files.h"
 #include "tools/backup/free_name.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {
@@ -394,7 +395,7 @@ Result<ExportCounts> Export(const ExportRequest& request) {
   env::posix::PosixEnv posix(kThreads);
   const env::Env env = posix.env();
   KVFS_ASSIGN_OR_RETURN(const auto key, LoadEncryptionKey(request.encryption));
-  const std::string command = "kvfs-admin export";
+  const std::string command = ProgramName() + " export";
   KVFS_ASSIGN_OR_RETURN(auto store, OfflineStore::Open(request.data_directory, key, command, env));
   ExportSource shared(std::move(store), request.data_directory, env);
 

@@ -13,13 +13,6 @@
 namespace kvfs::tools {
 namespace {
 
-struct GitRepair {
-  GitRefs created;
-  std::vector<std::string> reset;    // paths of indexes
-  std::vector<std::string> removed;  // paths of conflict copies
-  bool was_needed = false;
-};
-
 std::set<std::string> WordsOf(const std::string& text) {
   std::istringstream in(text);
   return {std::istream_iterator<std::string>(in), {}};
@@ -95,7 +88,9 @@ Result<bool> ResetIndex(const GitProcess& git, const std::string& worktree) {
   return true;
 }
 
-Result<GitRepair> RepairRepository(const std::string& directory) {
+}  // namespace
+
+Result<GitRepair> RepairRepository(const std::string& directory, bool is_dry_run) {
   KVFS_ASSIGN_OR_RETURN(bool has_notes,
                         AskAboutRepository(directory, admin::ConflictsRequest::LIST));
   KVFS_ASSIGN_OR_RETURN(const GitProcess git, GitProcess::For(directory));
@@ -107,6 +102,12 @@ Result<GitRepair> RepairRepository(const std::string& directory) {
   if (!repair.was_needed) {
     return repair;
   }
+  for (const std::string& copy : plan.copies) {
+    repair.removed.push_back(directory + "/" + copy);
+  }
+  if (is_dry_run) {
+    return repair;
+  }
   KVFS_RETURN_IF_ERROR(CreateRefs(git, repair.created));
   for (const std::string& worktree : found.worktrees) {
     KVFS_ASSIGN_OR_RETURN(const bool differed, ResetIndex(git, worktree));
@@ -116,7 +117,6 @@ Result<GitRepair> RepairRepository(const std::string& directory) {
   }
   for (const std::string& copy : plan.copies) {
     KVFS_RETURN_IF_ERROR(DiscardFile(found.copies.at(copy)));
-    repair.removed.push_back(directory + "/" + copy);
   }
   while (has_notes) {  // one reply covers a limited number
     KVFS_ASSIGN_OR_RETURN(has_notes,
@@ -141,11 +141,9 @@ void PrintRepair(const std::string& path, const GitRepair& repair) {
   PrintLine(path + ": resolved; `git branch --no-merged` lists the work that HEAD lacks");
 }
 
-}  // namespace
-
 Result<int> ResolveGitCommand(const AdminFlags& flags, const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(const std::string directory, FindGitDirectory(path));
-  KVFS_ASSIGN_OR_RETURN(const GitRepair repair, RepairRepository(directory));
+  KVFS_ASSIGN_OR_RETURN(const GitRepair repair, RepairRepository(directory, /*is_dry_run=*/false));
   if (flags.json) {
     PrintJson({{"repository", directory},
                {"created", repair.created},

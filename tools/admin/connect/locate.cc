@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <filesystem>
 #include <optional>
 #include <vector>
 
@@ -34,8 +33,8 @@ std::optional<std::string> DataXattr(const std::string& path) {
 // Returns the kvfs mount that a path lies in as it is written, without touching any mount.
 std::optional<MountEntry> KvfsMountOf(const std::vector<MountEntry>& mounts,
                                       const std::string& path) {
-  std::error_code error;  // an empty result is on no kvfs mount
-  auto mount = MountOf(mounts, std::filesystem::absolute(path, error).lexically_normal().string());
+  const Result<std::string> absolute = AbsolutePath(path);
+  auto mount = absolute.ok() ? MountOf(mounts, *absolute) : std::nullopt;
   return mount.has_value() && mount->is_kvfs() ? mount : std::nullopt;
 }
 
@@ -143,6 +142,22 @@ Result<std::string> LocateStore(const std::string& named) {
     return std::string(kNodeDirectory);
   }
   return DefaultDataDirectory(geteuid());
+}
+
+Result<MountedPath> LocateMount(const std::string& named) {
+  std::string path = named;
+  if (path.empty()) {
+    KVFS_RETURN_IF_ERROR(LocateStore("").status());  // it says what to do about several mounts
+    const std::vector<MountEntry> mounts = ReadMounts();
+    const std::vector<MountEntry> visible = VisibleFilesystems(mounts);
+    if (visible.empty()) {
+      return Status::NotFound("no kvfs filesystem is mounted");
+    }
+    path = KvfsMountOf(mounts, ".").value_or(visible.front()).mountpoint;
+  }
+  KVFS_ASSIGN_OR_RETURN(MountedPath place, LocatePath(path, /*follows_link=*/true));
+  place.path = place.mountpoint;
+  return place;
 }
 
 bool IsOutsideOfSeveralMounts() {

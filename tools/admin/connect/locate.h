@@ -34,5 +34,7 @@ struct MountedPath {
 };
 // A final symbolic link is followed if `follows_link`, or if it lies outside all mounts.
 Result<MountedPath> LocatePath(const std::string& given, bool follows_link);
+// Returns the root of the mount in which `named` lies; if that is empty, of the current or only one.
+Result<MountedPath> LocateMount(const std::string& named);
 
 }  // namespace kvfs::tools

@@ -18,4 +18,7 @@ using AskDaemon = std::function<Result<admin::AdminResponse>(const admin::AdminR
 // the store, so they wait while it does not answer. A part that the daemon lacks is left out.
 void AddStoredFacts(const AskDaemon& ask, admin::FilesystemStatus* filesystem);
 
+// Adds the paths and sizes of the files in transit, or else drops the transfers.
+void NameFilesInTransit(const AskDaemon& ask, admin::JournalStatus* journal);
+
 }  // namespace kvfs::tools

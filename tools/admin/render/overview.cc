@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <set>
+#include <utility>
 #include "kvcore/base/plural.h"
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/render/render.h"
@@ -12,6 +13,7 @@
 #include "tools/admin/render/render_journal.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/cli/table.h"
 #include "tools/common/cli/time_input.h"
 #include "tools/common/os/process.h"
 
@@ -64,6 +66,61 @@ std::string PathText(const admin::JournalPeer& peer) {
                              : "  [" + peer.path() + (address.empty() ? "" : " " + address) + "]";
 }
 
+uint64_t LeftBytes(const admin::FileTransfer& transfer) {
+  return transfer.size() - std::min(transfer.size(), transfer.done_bytes());
+}
+
+std::optional<int64_t> SecondsLeft(const admin::FileTransfer& transfer) {
+  if (transfer.size() == 0 || transfer.bytes_per_second() == 0) {
+    return std::nullopt;
+  }
+  return static_cast<int64_t>(LeftBytes(transfer) / transfer.bytes_per_second());
+}
+
+std::string TransferText(const admin::FileTransfer& transfer, const std::string& mountpoint) {
+  std::string text = transfer.is_receiving() ? "receiving " : "sending ";
+  text += transfer.path().empty() ? "a file" : Printable(mountpoint + transfer.path());
+  text += transfer.size() == 0 ? " (" + FormatSize(transfer.done_bytes()) + " so far)"
+                               : " (" + FormatSize(transfer.size()) + ")";
+  text += ", " + FormatSize(transfer.bytes_per_second()) + "/s";
+  if (const std::optional<int64_t> seconds = SecondsLeft(transfer)) {
+    text += ", " + RoughDuration(*seconds) + " left";
+  }
+  return text;
+}
+
+nlohmann::json TransferJson(const admin::FileTransfer& transfer, const std::string& mountpoint) {
+  using nlohmann::json;
+  const std::optional<int64_t> seconds = SecondsLeft(transfer);
+  const bool has_size = transfer.size() != 0;
+  return {{"path", transfer.path().empty() ? json() : json(mountpoint + transfer.path())},
+          {"direction", transfer.is_receiving() ? "receiving" : "sending"},
+          {"size", has_size ? json(transfer.size()) : json()},
+          {"left_bytes", has_size ? json(LeftBytes(transfer)) : json()},
+          {"bytes_per_second", transfer.bytes_per_second()},
+          {"seconds_left", seconds.has_value() ? json(*seconds) : json()}};
+}
+
+// The cluster words its warnings for operators.
+void RewordForPerson(const admin::StatusResponse& status, admin::Warning* warning) {
+  std::vector<std::pair<std::string, std::string>> words;
+  for (const admin::NodeStatus& node : status.nodes()) {
+    if (!node.name().empty()) {
+      words.emplace_back("Node " + std::to_string(node.node_id()) + " (" + node.name() + ")",
+                         node.name());
+    }
+  }
+  words.emplace_back("-admin fsck`", " scrub`");
+  words.emplace_back("the node", "the machine");
+  for (std::string* const text : {warning->mutable_message(), warning->mutable_advice()}) {
+    for (const auto& [operators, persons] : words) {
+      if (const size_t at = text->find(operators); at != std::string::npos) {
+        text->replace(at, operators.size(), persons);
+      }
+    }
+  }
+}
+
 admin::Warning* AddProblem(const char* kind, const std::string& message, const std::string& advice,
                            Overview* overview) {
   admin::Warning& problem = overview->problems.emplace_back();
@@ -76,6 +133,8 @@ admin::Warning* AddProblem(const char* kind, const std::string& message, const s
 void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& node,
                 int64_t now_millis, Overview* overview) {
   Overview::Machine machine;
+  machine.address = node.address();
+  machine.version = node.version();
   machine.is_self = node.node_id() == status.jobs_node();
   const auto& peers = status.journal().peers();
   const auto peer = std::ranges::find(peers, node.node_id(), &admin::JournalPeer::node_id);
@@ -118,8 +177,8 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
     AddProblem("long-absent",
                machine.peer.name() + " has lacked changes for " + RoughDuration(away) +
                    ", which holds back space.",
-               "If it is gone for good, run `kvfs-admin remove " + number + " --data " +
-                   ShellWord(overview->mountpoint) + "`.",
+               "If it is gone for good, run `kvfs remove " +
+                   (node.name().empty() ? number : ShellWord(node.name())) + " " + ShellWord(overview->mountpoint) + "`.",
                overview)
         ->set_is_note(true);
   }
@@ -237,6 +296,11 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
                        [&](const admin::Warning& warning) {
                          return NeedsUser(warning, filesystem.is_local_first());
                        });
+  if (filesystem.is_local_first()) {
+    for (admin::Warning& problem : overview.problems) {
+      RewordForPerson(status, &problem);
+    }
+  }
   overview.local_files = filesystem.local().files();
   overview.has_more_local_files = filesystem.local().has_more_files();
   AddLocalProblems(filesystem.local(), &overview);
@@ -269,6 +333,7 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
     AddProblem("job-failing",
                "This mount cannot " + job.activity + ": " + job.last_error.message() + ".",
                ops::AdviceFor(job), &overview);
+    RewordForPerson(status, &overview.problems.back());
   }
   return overview;
 }
@@ -304,6 +369,10 @@ std::string ToText(const Overview& overview) {
     const std::string& name = machine.peer.name();
     text += "  " + Printable(name) + std::string(width + 2 - name.size(), ' ') + machine.state +
             Printable(PathText(machine.peer)) + "\n";
+    if (machine.peer.has_transfer()) {
+      text += std::string(width + 4, ' ') +
+              TransferText(machine.peer.transfer(), overview.mountpoint) + "\n";
+    }
   }
   text += overview.cache.has_value() ? CacheText(*overview.cache) : "";
   if (overview.history.has_value()) {
@@ -316,13 +385,28 @@ std::string ToText(const Overview& overview) {
   }
   if (const uint32_t count = overview.conflicts.value_or(0); count > 0) {
     text += (overview.has_more_conflicts ? "More than " : "") + Plural(count, "conflict") +
-            "; `kvfs-admin conflicts list PATH` shows the versions.\n";
+            "; `kvfs conflicts` shows the versions.\n";
   }
   for (const admin::Warning& problem : overview.problems) {
     text += Wrapped(problem.is_note() ? "note:" : "WARNING:",
                     Printable(problem.message() + " " + problem.advice()));
   }
   return text;
+}
+
+std::string MachinesText(const Overview& overview) {
+  if (overview.kind == "standalone") {
+    return "Only this machine has " + Printable(overview.mountpoint) +
+           "; `kvfs invite` adds another.\n";
+  }
+  const auto or_dash = [](const std::string& text) { return text.empty() ? "-" : text; };
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(overview.machines.size());
+  for (const Overview::Machine& machine : overview.machines) {
+    rows.push_back(
+        {machine.peer.name(), or_dash(machine.address), or_dash(machine.version), machine.state});
+  }
+  return FormatTable({"MACHINE", "ADDRESS", "VERSION", "STATE"}, rows);
 }
 
 nlohmann::json ToJson(const Overview& overview) {
@@ -343,6 +427,11 @@ nlohmann::json ToJson(const Overview& overview) {
     json one = PeerJson(machine.peer);
     one["is_self"] = machine.is_self;
     one["state"] = machine.state;
+    one["address"] = machine.address;
+    one["version"] = machine.version;
+    one["transfer"] = machine.peer.has_transfer()
+                          ? TransferJson(machine.peer.transfer(), overview.mountpoint)
+                          : json();
     one["path"] = machine.peer.path();
     one["path_address"] = machine.peer.path_address();
     out["machines"].push_back(std::move(one));

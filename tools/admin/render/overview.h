@@ -16,6 +16,8 @@ struct Overview {
     admin::JournalPeer peer;  // its name is never empty
     bool is_self = false;
     std::string state{};  // for people
+    std::string address{};
+    std::string version{};  // empty if unknown
   };
 
   std::string mountpoint;
@@ -41,6 +43,7 @@ Overview OverviewOf(const admin::StatusResponse& status);
 bool HasProblems(const Overview& overview);
 
 std::string ToText(const Overview& overview);
+std::string MachinesText(const Overview& overview);
 nlohmann::json ToJson(const Overview& overview);
 
 }  // namespace kvfs::tools

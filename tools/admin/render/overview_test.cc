@@ -30,7 +30,7 @@ TEST(Overview, AbsenceIsNotedOnlyAfterThirtyDays) {
   server.set_behind_since_millis(kDayMillis);
   const Overview late = OverviewOf(LaptopWithServer(server), 31 * kDayMillis);
   EXPECT_EQ(late.problems.at(0).advice(),
-            "If it is gone for good, run `kvfs-admin remove 2 --data '/my files'`.");
+            "If it is gone for good, run `kvfs remove 2 '/my files'`.");
   EXPECT_FALSE(HasProblems(late));
   server.set_behind_since_millis(30 * kDayMillis);
   EXPECT_TRUE(OverviewOf(LaptopWithServer(server), 31 * kDayMillis).problems.empty())
@@ -45,6 +45,27 @@ TEST(Overview, TimeLeftFollowsFromTheRate) {
   server.set_bytes_per_second(3);
   EXPECT_EQ(OverviewOf(LaptopWithServer(server), 0).machines.at(0).state,
             "lacks 2 changes (900 B), 3 B/s, 5 min left");
+}
+
+TEST(Overview, NamesTheFileInTransit) {
+  admin::JournalPeer server;
+  server.mutable_transfer()->set_path("/film");
+  server.mutable_transfer()->set_size(900);
+  server.mutable_transfer()->set_done_bytes(300);
+  server.mutable_transfer()->set_bytes_per_second(20);
+  EXPECT_TRUE(ToText(OverviewOf(LaptopWithServer(server), 0))
+                  .contains("sending /my files/film (900 B), 20 B/s, 30 s left\n"));
+}
+
+TEST(Overview, WarningsSpeakOfMachines) {
+  admin::StatusResponse status = LaptopWithServer({});
+  status.mutable_nodes(0)->set_name("server");
+  admin::Warning* const warning = status.mutable_cluster()->add_warnings();
+  warning->set_message("Node 2 (server) cannot write.");
+  warning->set_advice("Check the node, and run `kvfs-admin fsck`.");
+  const admin::Warning shown = OverviewOf(status, 0).problems.at(0);
+  EXPECT_EQ(shown.message(), "server cannot write.");
+  EXPECT_EQ(shown.advice(), "Check the machine, and run `kvfs scrub`.");
 }
 
 TEST(Overview, ShowsHowFarTheStoreIsConverted) {

@@ -42,6 +42,8 @@ std::string ToText(const admin::ConflictsResponse& conflicts);
 
 // Returns "node 2 (laptop)", or "node 2" if the name is empty.
 std::string NodeLabel(uint64_t node, const std::string& name);
+// The same for a person: "laptop (id 2)". Two machines can have one name.
+std::string MachineLabel(uint64_t node, const std::string& name);
 
 // In lines that fit: the first begins with `first`, the later ones with two blanks.
 std::string Wrapped(const std::string& first, const std::string& text);

@@ -179,6 +179,11 @@ std::string NodeLabel(uint64_t node, const std::string& name) {
   return "node " + std::to_string(node) + (name.empty() ? "" : " (" + Printable(name) + ")");
 }
 
+std::string MachineLabel(uint64_t node, const std::string& name) {
+  return name.empty() ? NodeLabel(node, name)
+                      : Printable(name) + " (id " + std::to_string(node) + ")";
+}
+
 json NodeJson(const admin::NodeStatus& node) {
   json out = {
       {"node_id", node.node_id()},

@@ -9,7 +9,6 @@
 #include "tools/common/cli/time_input.h"
 
 namespace kvfs::tools {
-namespace {
 
 const char* TypeOfMode(uint32_t mode) {
   return S_ISREG(mode)   ? "file"
@@ -17,8 +16,6 @@ const char* TypeOfMode(uint32_t mode) {
          : S_ISLNK(mode) ? "symlink"
                          : "special";
 }
-
-}  // namespace
 
 std::string HistoryText(const admin::HistoryStatus& status) {
   return FormatSize(status.bytes()) + ", back to " + FormatLocalTime(status.since()) +
@@ -38,14 +35,14 @@ std::string VersionsText(const admin::HistoryResponse& listing, const std::strin
   }
   std::vector<std::vector<std::string>> rows;
   for (const admin::HistoryItem& item : listing.items()) {
-    rows.push_back({FormatLocalTime(item.until()), item.what(), item.machine(),
-                    FormatSize(item.size()),
+    rows.push_back({FormatLocalTime(item.until()), item.is_save() ? "saved" : item.what(),
+                    item.machine(), item.since() == 0 ? "-" : FormatSize(item.size()),
                     mountpoint + item.path() + (S_ISDIR(item.mode()) ? "/" : "")});
   }
   const uint64_t omitted = listing.count() - rows.size();
   return FormatTable({"WHEN", "CHANGE", "MACHINE", "OLD SIZE", "PATH"}, rows) +
          (omitted == 0 ? ""
-                       : "and " + Plural(omitted, "earlier version") +
+                       : "and " + Plural(omitted, "earlier change") +
                              "; raise --limit, or name a longer path\n");
 }
 

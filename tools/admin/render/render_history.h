@@ -7,6 +7,9 @@
 
 namespace kvfs::tools {
 
+// Returns a `type` as doc/reference/json.md has it.
+const char* TypeOfMode(uint32_t mode);
+
 // "1.5 MiB, back to 2026-03-01 14:00:05; kept for 7 days".
 std::string HistoryText(const admin::HistoryStatus& status);
 nlohmann::json HistoryJson(const admin::HistoryStatus& status);

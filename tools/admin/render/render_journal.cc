@@ -36,7 +36,7 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal) {
 }
 
 std::string PeerLagText(const admin::JournalPeer& peer) {
-  std::string text = NodeLabel(peer.node_id(), peer.name()) + ": ";
+  std::string text = MachineLabel(peer.node_id(), peer.name()) + ": ";
   text += peer.is_reachable() ? "" : "unreachable; ";
   if (peer.behind_changes() == 0) {
     text += peer.lacks_content() ? "lacks the content of some files" : "up to date";
@@ -48,7 +48,7 @@ std::string PeerLagText(const admin::JournalPeer& peer) {
     }
   }
   if (peer.ahead_changes() > 0) {
-    text += "; has " + Plural(peer.ahead_changes(), "change") + " that this node lacks";
+    text += "; has " + Plural(peer.ahead_changes(), "change") + " that this machine lacks";
   }
   return peer.is_read_only() ? text + " (read-only)" : text;
 }

@@ -32,4 +32,17 @@ bool Confirm(std::string_view question, bool default_answer) {
   return false;
 }
 
+std::optional<char> AskForKey(std::string_view question, std::string_view keys) {
+  std::fflush(stdout);
+  for (std::string line; std::cerr << Printable(question) << ' ' && std::getline(std::cin, line);) {
+    for (const char& key : keys) {
+      if (EqualsIgnoringCase(Trim(line), std::string_view(&key, 1))) {
+        return key;
+      }
+    }
+  }
+  std::cerr << '\n';
+  return std::nullopt;
+}
+
 }  // namespace kvfs::tools

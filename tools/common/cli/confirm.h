@@ -1,6 +1,7 @@
 // Questions to the person at the terminal.
 #pragma once
 
+#include <optional>
 #include <string_view>
 
 namespace kvfs::tools {
@@ -12,5 +13,9 @@ bool CanAsk();
 // or empty. An empty line gives `default_answer`. The end of the input gives false, because Ctrl-D
 // is no consent. Call it only if CanAsk().
 bool Confirm(std::string_view question, bool default_answer);
+
+// Prints `question` to standard error, and reads lines until one is among the lower-case `keys`, in
+// either case. The end of the input gives nullopt. Call it only if CanAsk().
+std::optional<char> AskForKey(std::string_view question, std::string_view keys);
 
 }  // namespace kvfs::tools

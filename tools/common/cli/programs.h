@@ -7,8 +7,8 @@
 
 namespace kvfs::tools {
 
-// Returns the program that has the top-level command `word`, or an empty view. Both have
-// `conflicts`, `join`, `leave`, `remove` and `status`, so neither asks about those.
+// Returns the program that has the top-level command `word`, or an empty view. Neither asks about
+// a command that both have.
 inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::contains(commands, word);
@@ -16,7 +16,7 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
   if (is_one_of({"adopt",   "cache",  "clone",   "disable", "enable",   "events",   "evict",
                  "history", "import", "invite",  "local",   "machines", "missing",  "mount",
                  "pause",   "pin",    "rebuild", "resume",  "rewind",   "snapshot", "sync",
-                 "tokens",  "tunnel", "ui",      "umount",  "unpin"})) {
+                 "tokens",  "tunnel", "ui",      "umount",  "unpin",   "resolve",  "space",    "undo"})) {
     return "kvfs";
   }
   if (is_one_of({"abort",          "apply",   "backup",  "backups",    "bench",     "checkpoint",

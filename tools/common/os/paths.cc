@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <string_view>
 
 #include "tools/common/os/durable_files.h"
 
@@ -20,6 +21,23 @@ namespace stdfs = std::filesystem;
 
 Result<std::string> FromError(const std::string& path, const std::error_code& error) {
   return Status::IoError(path + ": " + error.message());
+}
+
+// The kernel takes a directory for deleted once another machine's change has invalidated its name,
+// as a union does. getcwd(3) then fails, although the path still leads to the directory.
+stdfs::path WorkingDirectory(std::error_code* error) {
+  stdfs::path directory = stdfs::current_path(*error);
+  if (*error != std::errc::no_such_file_or_directory) {
+    return directory;
+  }
+  constexpr std::string_view kMark = " (deleted)";
+  std::error_code unreadable;
+  const std::string link = stdfs::read_symlink("/proc/self/cwd", unreadable);
+  if (link.starts_with('/') && link.ends_with(kMark)) {
+    error->clear();
+    directory = link.substr(0, link.size() - kMark.size());
+  }
+  return directory;
 }
 
 }  // namespace
@@ -61,16 +79,22 @@ std::string ExpandHome(const std::string& path) {
   return found == nullptr ? path : entry.pw_dir + path.substr(slash);
 }
 
+Result<std::string> AbsolutePath(const std::string& path) {
+  std::error_code error;
+  const stdfs::path absolute =
+      path.starts_with('/') ? stdfs::path(path) : WorkingDirectory(&error) / path;
+  if (error) {
+    return FromError(path, error);
+  }
+  return absolute.lexically_normal().string();
+}
+
 Result<std::string> CanonicalPath(const std::string& path) {
   if (path.empty()) {
     return Status::InvalidArgument("the path is empty");
   }
+  KVFS_ASSIGN_OR_RETURN(stdfs::path absolute, AbsolutePath(ExpandHome(path)));
   std::error_code error;
-  stdfs::path absolute = stdfs::absolute(ExpandHome(path), error);
-  if (error) {
-    return FromError(path, error);
-  }
-  absolute = absolute.lexically_normal();
   if (absolute.filename().empty() && absolute != absolute.root_path()) {
     absolute = absolute.parent_path();  // a trailing slash
   }

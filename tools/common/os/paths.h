@@ -38,6 +38,9 @@ Status CheckCanMakeDirectory(const std::string& path);
 // "cannot VERB PATH: Permission denied".
 Status ErrnoStatus(const std::string& what, int error);
 
+// Makes a path absolute and removes its dots, without touching any filesystem.
+Result<std::string> AbsolutePath(const std::string& path);
+
 // The store of a mount's machine-local files.
 inline std::string LocalStoreIn(const std::string& data_directory) {
   return data_directory + "/local";

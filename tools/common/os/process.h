@@ -4,6 +4,7 @@
 #include <sys/types.h>
 
 #include <cstdint>
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,8 @@ Result<std::string> RunChecked(const std::vector<std::string>& argv);
 
 // Returns the path of the running program.
 std::string OwnProgram();
+// Its last name, for the messages of commands that two programs have.
+inline std::string ProgramName() { return std::filesystem::path(OwnProgram()).filename(); }
 // Quotes `text`, if necessary, so that a shell reads it as one word.
 std::string ShellWord(const std::string& text);
 

@@ -112,7 +112,7 @@ Result<std::shared_ptr<const SecretKey>> LoadEncryptionKey(const KeySource& sour
     const std::string what =
         source.command.empty() ? source.file : "the output of '" + source.command + "'";
     return Status::InvalidArgument(what + " " + key.error().message() +
-                                   "; create a key with `kvfs-admin keygen --encryption FILE`");
+                                   "; create a key with `kvfs keygen --encryption FILE`");
   }
   return std::make_shared<const SecretKey>(*key);
 }

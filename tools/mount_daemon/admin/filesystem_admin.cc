@@ -121,7 +121,7 @@ Status CheckCopiesRemovable(const fs::ListedConflict& conflict, const fs::Vfs& v
   if (!conflict.repository.empty() && !conflict.is_settled) {
     return Status::Busy("the git repository " + conflict.repository +
                         " has conflicts, and --newest could drop commits. Nothing was removed. Run "
-                        "`kvfs-admin conflicts resolve --git` on that repository first.");
+                        "`kvfs resolve --git` on that repository first.");
   }
   for (size_t i = 1; i < conflict.versions.size(); ++i) {
     const fs::ListedVersion& copy = conflict.versions[i];
@@ -379,7 +379,7 @@ Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) 
       }
       response.mutable_conflicts()->set_ancestor_bytes(std::move(*bytes));
     }
-    if (request.action() != admin::ConflictsRequest::LIST) {
+    if (request.action() != admin::ConflictsRequest::LIST && !request.is_dry_run()) {
       const fs::Errno settled =
           co_await fs::SettleConflict(client_, env_, std::move(conflict), newest, vfs_);
       if (!settled.ok()) {

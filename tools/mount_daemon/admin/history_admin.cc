@@ -1,11 +1,15 @@
 #include "tools/mount_daemon/admin/history_admin.h"
 
 #include <strings.h>
+#include <sys/stat.h>
 #include <algorithm>
 #include <array>
 #include <cctype>
 #include <cstring>
+#include <ranges>
 #include <set>
+#include <utility>
+#include <vector>
 #include "tools/common/cli/printable.h"
 #include "tools/mount_daemon/admin/filesystem_admin.h"
 
@@ -17,6 +21,9 @@ using fs::history::RewindStep;
 
 constexpr size_t kMaxListedBytes = ops::kMaxAdminResponseBytes / 3;
 constexpr uint32_t kMaxListedVersions = 100'000;
+constexpr uint32_t kMaxListedGroups = 1000;
+// The plan of a large undo must not take as long as the undo.
+constexpr uint64_t kMaxPlannedSteps = 200;
 
 std::string WhyNotRestored(fs::Errno error) {
   switch (error.value()) {
@@ -30,6 +37,11 @@ std::string WhyNotRestored(fs::Errno error) {
     case ESTALE:
     case ENOTEMPTY:
       return "it changed during the rewind";
+    case EALREADY:
+      return "it has other changes too, so it stays as it is";
+    case ENOMSG:
+      return "history has no such change to undo; `kvfs history` lists the changes, and `kvfs "
+             "rewind` also restores machine-local files";
     case ETXTBSY:
       return "a program has it open";
     case EINTR:
@@ -45,22 +57,57 @@ std::string WhyNotRestored(fs::Errno error) {
 
 using MachineNames = std::map<uint64_t, std::string>;
 
+std::string NameOfAuthor(uint64_t author, const MachineNames& names) {
+  const auto found = names.find(author);
+  return found != names.end() ? found->second : "machine " + std::to_string(author);
+}
+
+std::string InLowerCase(std::string word) {
+  std::ranges::transform(word, word.begin(),
+                         [](char c) { return static_cast<char>(std::tolower(c)); });
+  return word;
+}
+
 admin::HistoryItem ItemOf(const fs::pb::MomentReply::Version& version, const MachineNames& names) {
-  const fs::history::Entry& entry = version.entry();
+  using fs::history::Entry;
+  const Entry& entry = version.entry();
   admin::HistoryItem item;
   item.set_path(version.path());
-  std::ranges::transform(fs::history::Entry::Cause_Name(entry.cause()),
-                         std::back_inserter(*item.mutable_what()),
-                         [](char c) { return static_cast<char>(std::tolower(c)); });
+  item.set_what(InLowerCase(Entry::Cause_Name(entry.cause())));
+  item.set_is_save(!S_ISDIR(entry.mode()) &&
+                   (version.is_name_reused() || entry.cause() == Entry::REPLACED ||
+                    entry.cause() == Entry::WRITTEN || entry.cause() == Entry::TRUNCATED));
   item.set_mode(entry.mode());
   item.set_size(entry.size());
   item.set_since(entry.since());
   item.set_until(entry.until());
-  const auto author = names.find(version.author());
-  item.set_machine(!entry.machine().empty() ? entry.machine()
-                   : author != names.end()  ? author->second
-                                            : "node " + std::to_string(version.author()));
+  item.set_machine(entry.machine().empty() ? NameOfAuthor(version.author(), names)
+                                           : entry.machine());
   return item;
+}
+
+admin::HistoryItem ItemOf(const fs::pb::PathChange& change, const MachineNames& names) {
+  admin::HistoryItem item;
+  item.set_path(change.path());
+  item.set_to(change.to());
+  item.set_what(InLowerCase(fs::pb::PathChange::Kind_Name(change.kind())));
+  item.set_mode(change.mode());
+  item.set_until(change.wall_at());
+  item.set_machine(NameOfAuthor(change.author(), names));
+  return item;
+}
+
+admin::HistoryGroup GroupOf(const fs::pb::ChangeGroup& changes, const MachineNames& names) {
+  admin::HistoryGroup group;
+  group.set_author(changes.author());
+  group.set_first(changes.wall_first());
+  group.set_last(changes.wall_last());
+  group.set_machine(NameOfAuthor(changes.author(), names));
+  group.set_count(changes.count());
+  for (const fs::pb::PathChange& change : changes.changes()) {
+    *group.add_changes() = ItemOf(change, names);
+  }
+  return group;
 }
 
 admin::HistoryItem ItemOf(const RewindStep& step) {
@@ -85,7 +132,7 @@ Status InUse(const fs::history::FileInUse& file) {
                                                      : "locked on " + Printable(*file.machine);
   return Status::Busy(Printable(file.path.substr(1)) + " is " + user +
                       ", and the rewind would replace what that program uses. Nothing was changed. "
-                      "Close the program, name a longer path, or use --to");
+                      "Close the program, name a longer path, or use `kvfs rewind --to`");
 }
 
 // A path that one of the two stores does not know is no failure.
@@ -97,7 +144,9 @@ bool IsFailure(const fs::FsResult<T>& result) {
 bool ChangesStore(const admin::HistoryRequest& request) {
   using admin::HistoryRequest;
   return request.action() == HistoryRequest::KEEP || request.action() == HistoryRequest::PURGE ||
-         (request.action() == HistoryRequest::REWIND && !request.is_dry_run());
+         ((request.action() == HistoryRequest::REWIND ||
+           request.action() == HistoryRequest::UNDO) &&
+          !request.is_dry_run());
 }
 
 }  // namespace
@@ -159,14 +208,18 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
         "this cluster has one history for all machines. --as and --before-merge need local-first "
         "machines");
   }
+  if (action == Request::UNDO && !(*reach)->uses_moments()) {
+    co_return Status::InvalidArgument(
+        "a cluster of servers does not record the pauses between changes; use `kvfs rewind`");
+  }
   // People type whole seconds.
   if ((action == Request::READ || action == Request::REWIND) && !parsed.before_merge &&
       request->at() / fs::history::kSecond < response->status().since() / fs::history::kSecond) {
     response->set_is_out_of_reach(true);
     co_return Status::Ok();
   }
-  if (action == Request::REWIND) {
-    co_return co_await Rewind(parsed, response);
+  if (action == Request::REWIND || action == Request::UNDO) {
+    co_return co_await Rewind(request, parsed, response);
   }
   const fs::Errno done = co_await Query(request, &parsed, response);
   if (done == fs::Errno(ENOENT) && action != Request::READ) {
@@ -195,6 +248,7 @@ Result<fs::history::RewindRequest> HistoryAdmin::Parse(const Request& request) c
       .at = request.at(),
       .before_merge = request.before_merge(),
       .to = request.has_to() ? std::optional(request.to()) : std::nullopt,
+      .to_names_file = request.to_names_file(),
       .is_dry_run = request.is_dry_run(),
       .reader = parts_.user};
   if (request.machine().empty()) {
@@ -216,20 +270,60 @@ Result<fs::history::RewindRequest> HistoryAdmin::Parse(const Request& request) c
                           "; choose one of " + list);
 }
 
+Task<fs::Errno> HistoryAdmin::List(const Request* request, Response* response) const {
+  const uint32_t limit = std::min(request->limit(), kMaxListedVersions);
+  const MachineNames names = parts_.machines();
+  std::vector<admin::HistoryItem> items;
+  if (!request->omits_versions()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto listing, co_await ListBoth(request->path(), limit));
+    response->set_count(listing.count);
+    for (const fs::pb::MomentReply::Version& version : listing.newest) {
+      items.push_back(ItemOf(version, names));
+    }
+  }
+  size_t bytes = 0;
+  if (request->lists_groups() || request->lists_created()) {
+    const uint32_t max_groups = request->lists_groups() ? std::min(limit, kMaxListedGroups) : 0;
+    const uint32_t max_created = request->lists_created() ? limit : 0;
+    KVFS_CO_ASSIGN_OR_RETURN(
+        const auto changes,
+        co_await parts_.history->Changes(request->path(), parts_.user, max_groups, max_created));
+    for (const fs::pb::ChangeGroup& group : changes.groups()) {
+      if (bytes < kMaxListedBytes) {
+        bytes += (*response->add_groups() = GroupOf(group, names)).ByteSizeLong();
+      }
+    }
+    response->set_has_more_groups(changes.more() || bytes >= kMaxListedBytes);
+    if (request->lists_created()) {
+      response->set_count(response->count() + changes.count());
+      for (const fs::pb::PathChange& change : changes.created() | std::views::reverse) {
+        items.push_back(ItemOf(change, names));
+      }
+      std::ranges::stable_sort(items, {}, &admin::HistoryItem::until);
+    }
+  }
+  for (const admin::HistoryItem& item : items | std::views::reverse | std::views::take(limit)) {
+    if (bytes < 2 * kMaxListedBytes) {
+      bytes += (*response->add_items() = item).ByteSizeLong();
+    }
+  }
+  std::reverse(response->mutable_items()->begin(), response->mutable_items()->end());
+  co_return fs::Errno();
+}
+
 Task<fs::Errno> HistoryAdmin::Query(const Request* request,
                                     const fs::history::RewindRequest* parsed, Response* response) {
   fs::history::History* const history = parts_.history;
   if (request->action() == Request::LIST) {
-    const uint32_t limit = std::min(request->limit(), kMaxListedVersions);
-    KVFS_CO_ASSIGN_OR_RETURN(const auto listing, co_await ListBoth(request->path(), limit));
-    response->set_count(listing.count);
-    const MachineNames names = parts_.machines();
-    size_t bytes = 0;
-    for (auto one = listing.newest.rbegin();
-         one != listing.newest.rend() && bytes < 2 * kMaxListedBytes; ++one) {
-      bytes += (*response->add_items() = ItemOf(*one, names)).ByteSizeLong();
+    co_return co_await List(request, response);
+  }
+  if (request->action() == Request::LARGEST) {
+    KVFS_CO_ASSIGN_OR_RETURN(
+        const auto largest,
+        co_await history->Largest(parts_.user, std::min(request->limit(), kMaxListedGroups)));
+    for (const fs::pb::MomentReply::Version& version : largest.versions()) {
+      *response->add_items() = ItemOf(version, {});
     }
-    std::reverse(response->mutable_items()->begin(), response->mutable_items()->end());
   } else if (request->action() == Request::PURGE) {
     KVFS_CO_ASSIGN_OR_RETURN(const uint64_t count, co_await PurgeBoth(request->path()));
     response->set_count(count);
@@ -300,6 +394,32 @@ Task<fs::Errno> HistoryAdmin::RewindBoth(const fs::history::RewindRequest* reque
   co_return co_await parts_.local->RewindBelow(request);
 }
 
+Task<fs::Errno> HistoryAdmin::UndoBoth(const Request* request, fs::history::RewindRequest undo,
+                                       History::Rewound* outcome) const {
+  fs::pb::ChangeGroup group;
+  group.set_author(request->group().author());
+  group.set_wall_first(request->group().first());
+  group.set_wall_last(request->group().last());
+  fs::history::RewindRequest shared = undo;
+  std::vector<Bytes> returned;  // the topmost directories that the undo brings back
+  if (parts_.local != nullptr) {
+    shared.has_local_names = std::bind_front(&fs::LocalHistory::HasNamesIn, parts_.local);
+    shared.report = [&](const RewindStep& step) {
+      if (step.is_new_directory &&
+          (returned.empty() || !step.path.starts_with(returned.back() + "/"))) {
+        returned.push_back(step.path);
+      }
+      undo.report(step);
+    };
+  }
+  const fs::Errno done =
+      co_await parts_.history->Undo(shared, request->has_group() ? &group : nullptr, outcome);
+  if (!done.ok() || returned.empty()) {
+    co_return done;
+  }
+  co_return co_await parts_.local->UndoBelow(undo, &returned, &outcome->undone);
+}
+
 void HistoryAdmin::Count(const RewindStep& step) {
   const std::lock_guard lock(mutex_);
   switch (step.kind) {
@@ -345,7 +465,9 @@ Task<Status> HistoryAdmin::ObeyLists(const std::vector<std::string>* copies) con
   co_return Status::Ok();
 }
 
-Task<Status> HistoryAdmin::Rewind(fs::history::RewindRequest rewind, Response* response) {
+Task<Status> HistoryAdmin::Rewind(const Request* request, fs::history::RewindRequest rewind,
+                                  Response* response) {
+  const bool is_undo = request->action() == Request::UNDO;
   const bool obeys_lists = rewind.to.has_value() && parts_.path_mover != nullptr;
   if (obeys_lists) {
     const Status checked = co_await CheckTargetIsShared(*rewind.to);
@@ -369,9 +491,17 @@ Task<Status> HistoryAdmin::Rewind(fs::history::RewindRequest rewind, Response* r
       bytes += item.ByteSizeLong();
       *response->add_items() = std::move(item);
     }
+    if (is_undo && rewind.is_dry_run &&
+        std::cmp_greater_equal(response->items_size(), kMaxPlannedSteps)) {
+      is_cancelled_ = true;
+    }
   };
   fs::history::History::Rewound outcome;
-  const fs::Errno done = co_await RewindBoth(&rewind, &outcome);
+  auto running = is_undo ? UndoBoth(request, rewind, &outcome) : RewindBoth(&rewind, &outcome);
+  const fs::Errno done = co_await running;
+  if (is_undo) {
+    *response->add_groups() = GroupOf(outcome.undone, parts_.machines());
+  }
   {
     const std::lock_guard lock(mutex_);
     response->MergeFrom(std::exchange(counts_, {}));

@@ -1,4 +1,4 @@
-// What a mount answers to `kvfs history` and `kvfs rewind`. Borrows its parts. Thread-safe.
+// What a mount answers to `kvfs history`, `rewind` and `undo`. Borrows its parts. Thread-safe.
 #pragma once
 
 #include <atomic>
@@ -41,7 +41,10 @@ class HistoryAdmin final : public ops::AdminHandler {
   Result<fs::history::RewindRequest> Parse(const Request& request) const;
   Task<fs::Errno> Query(const Request* request, const fs::history::RewindRequest* parsed,
                         Response* response);
-  Task<Status> Rewind(fs::history::RewindRequest rewind, Response* response);
+  Task<fs::Errno> List(const Request* request, Response* response) const;
+  // Also serves UNDO.
+  Task<Status> Rewind(const Request* request, fs::history::RewindRequest rewind,
+                      Response* response);
   // These cover the shared and the machine-local files.
   Task<fs::FsResult<fs::history::History::Listing>> ListBoth(Bytes path, size_t limit) const;
   Task<fs::FsResult<uint64_t>> PurgeBoth(Bytes path) const;
@@ -49,6 +52,8 @@ class HistoryAdmin final : public ops::AdminHandler {
       const fs::history::RewindRequest* request, uint64_t offset) const;
   Task<fs::Errno> RewindBoth(const fs::history::RewindRequest* request,
                              fs::history::History::Rewound* outcome) const;
+  Task<fs::Errno> UndoBoth(const Request* request, fs::history::RewindRequest undo,
+                           fs::history::History::Rewound* outcome) const;
   Task<Status> CheckTargetIsShared(std::string to) const;
   Task<Status> ObeyLists(const std::vector<std::string>* copies) const;
   void Count(const fs::history::RewindStep& step);

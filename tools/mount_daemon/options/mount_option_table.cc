@@ -294,7 +294,7 @@ OptionTable MountFlagTable(MountOptions* options) {
            {"memory", "SIZE", SetParsed(&o->memory_bytes, ParseSize),
             "Memory limit for caches and buffers (default: 512M)"},
            {"encryption_key", "FILE", SetText(&o->encryption.file),
-            "Encrypt the data directory with this key, from `kvfs-admin keygen --encryption` "
+            "Encrypt the data directory with this key, from `kvfs keygen --encryption` "
             "(default: no encryption)",
             kNotRemembered},
            {"encryption_key_command", "COMMAND", SetText(&o->encryption.command),

@@ -30,11 +30,16 @@ int PrintDone(const AdminFlags& flags, const char* what) {
 
 }  // namespace
 
-Result<int> MembersCommand(const AdminFlags& flags) {
+Result<admin::MembersResponse> AskForMembers(const AdminFlags& flags) {
   ops::AdminRequest request;
   request.mutable_members()->set_wants_reports(true);
   KVFS_ASSIGN_OR_RETURN(const auto response, AskCluster(flags, request));
-  return Print(flags, response.members());
+  return response.members();
+}
+
+Result<int> MembersCommand(const AdminFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const admin::MembersResponse members, AskForMembers(flags));
+  return Print(flags, members);
 }
 
 Result<int> RingCommand(const AdminFlags& flags, bool svg) {

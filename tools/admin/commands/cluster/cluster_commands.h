@@ -13,6 +13,7 @@
 namespace kvfs::tools {
 
 Result<int> MembersCommand(const AdminFlags& flags);
+Result<admin::MembersResponse> AskForMembers(const AdminFlags& flags);
 // `svg`: as a drawing, on standard output.
 Result<int> RingCommand(const AdminFlags& flags, bool svg);
 // Where a partition key lies, and how far each of its homes has come.
@@ -32,6 +33,9 @@ Result<int> PlanCommand(const AdminFlags& flags, const PlanFlags& changes);
 // Has it decided. `wait`: returns when everything is where it is to be.
 Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& changes, bool wait);
 // How far the present change is, and where it does not get on.
+// As ApplyCommand() with only removals, which it accepts a second time.
+Result<int> LeaveClusterCommand(const AdminFlags& flags, PlanFlags plan_flags, bool wait);
+
 Result<int> TransfersCommand(const AdminFlags& flags);
 
 struct KvFlags {

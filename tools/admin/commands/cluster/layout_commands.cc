@@ -223,6 +223,25 @@ Result<Staged> Stage(Asker* asker, const PlanFlags& flags) {
   return Staged{std::move(layout), std::move(changes), std::move(plan)};
 }
 
+// Drops the removals that an earlier run has made, so that an interrupted command can be repeated.
+// A node that nobody has heard of stays, as an error.
+Status DropFinishedRemovals(Asker* asker, std::vector<std::string>* removals, uint64_t* number) {
+  ops::AdminRequest request;
+  request.mutable_ring();
+  KVFS_ASSIGN_OR_RETURN(const auto response, asker->Ask(request));
+  KVFS_ASSIGN_OR_RETURN(const ring::Layout layout, ring::DecodeLayout(response.ring().layout()));
+  *number = layout.id().number;
+  request.mutable_members();
+  KVFS_ASSIGN_OR_RETURN(const auto members, asker->Ask(request));
+  std::erase_if(*removals, [&](const std::string& word) {
+    const Result<NodeAddress> named = ParseNodePlace(word);
+    return named.ok() && layout.FindMember(named->node) == nullptr &&
+           layout.FindAbsentee(named->node) == nullptr &&
+           std::ranges::contains(members.members().nodes(), named->node, &admin::NodeStatus::node_id);
+  });
+  return Status::Ok();
+}
+
 Result<admin::TransfersResponse> AskForTransfers(Asker* asker) {
   ops::AdminRequest request;
   request.mutable_transfers();
@@ -372,6 +391,21 @@ Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& plan_flags, b
     return Wait(flags, asker.get(), number);
   }
   return kExitOk;
+}
+
+Result<int> LeaveClusterCommand(const AdminFlags& flags, PlanFlags plan_flags, bool wait) {
+  {
+    KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
+    uint64_t number = 0;
+    KVFS_RETURN_IF_ERROR(DropFinishedRemovals(asker.get(), &plan_flags.remove, &number));
+    if (plan_flags.remove.empty() && !flags.json) {
+      PrintLine("These nodes are out of the layout already.");
+    }
+    if (plan_flags.remove.empty() && wait) {
+      return Wait(flags, asker.get(), number);
+    }
+  }
+  return plan_flags.remove.empty() ? TransfersCommand(flags) : ApplyCommand(flags, plan_flags, wait);
 }
 
 Result<int> TransfersCommand(const AdminFlags& flags) {

@@ -19,7 +19,7 @@ struct Removal {
   bool is_removed = false;  // then the key is the one that it had
 
   std::string name() const { return key.has_value() ? key->name() : ""; }
-  std::string label() const { return NodeLabel(node, name()); }
+  std::string label() const { return MachineLabel(node, name()); }
 };
 
 // What the node that is asked knows of its cluster.
@@ -48,7 +48,7 @@ struct ClusterState {
   }
   std::string LabelOf(uint64_t node) const {
     const auto key = std::ranges::find(keys.keys(), node, &admin::Key::node_id);
-    return NodeLabel(node, key == keys.keys().end() ? "" : key->name());
+    return MachineLabel(node, key == keys.keys().end() ? "" : key->name());
   }
 };
 
@@ -106,7 +106,7 @@ Result<Removal> FindMachine(const ClusterState& cluster, const RemoveFlags& flag
   if (matches.size() != 1) {
     const std::string kind = flags.undo ? "removed machine" : "machine";
     return Status::NotFound((matches.empty() ? "no " + kind + " is" : "several " + kind + "s are") +
-                            " called '" + flags.machine + "'; pass a name or node id of: " + known);
+                            " called '" + flags.machine + "'; pass a name or id of: " + known);
   }
   return matches[0];
 }
@@ -153,7 +153,7 @@ Result<std::vector<uint64_t>> ChangeKey(Asker* asker, admin::KeysRequest::Action
   request.mutable_keys()->set_force(force);
   *request.mutable_keys()->mutable_key() = key;
   const auto response = asker->Ask(request);
-  KVFS_RETURN_IF_ERROR(response.status().Annotate(NodeLabel(key.node_id(), key.name())));
+  KVFS_RETURN_IF_ERROR(response.status().Annotate(MachineLabel(key.node_id(), key.name())));
   std::vector<uint64_t> silent(response->keys().silent().begin(), response->keys().silent().end());
   std::erase(silent, key.node_id());
   return silent;

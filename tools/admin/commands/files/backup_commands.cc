@@ -26,6 +26,7 @@
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/interrupts.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {
@@ -125,10 +126,10 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
   };
   KVFS_ASSIGN_OR_RETURN(const SaveCounts counts, Save(request, repository.get()));
   const uint64_t omitted = local_names - std::min(local_names, source->local_names());
-  WarnOfLocalNames("kvfs-admin backup", omitted);
+  WarnOfLocalNames(ProgramName() + " backup", omitted);
   const Status removed = source->Release();
   if (!removed.ok()) {
-    PrintToStderr("kvfs-admin backup: " + removed.message());
+    PrintToStderr(ProgramName() + " backup: " + removed.message());
   }
   if (flags.json) {
     PrintJson({{"name", request.name},
@@ -146,7 +147,7 @@ Result<int> BackupCommand(const AdminFlags& flags, const BackupFlags& backup) {
   }
   if (source->is_torn()) {
     PrintToStderr(
-        "kvfs-admin backup: warning: other mounts changed the tree during the snapshot; each file "
+        ProgramName() + " backup: warning: other mounts changed the tree during the snapshot; each file "
         "is complete, but the files may be from different points in time");
   }
   return source->is_torn() || !removed.ok() ? kExitProblems : kExitOk;

@@ -71,25 +71,6 @@ void PrintGrouped(const admin::ConflictsResponse& all, const std::string& mountp
   }
 }
 
-// Says how to get each side whole, if the machines keep what they have shown.
-Status PrintSides(const admin::ConflictsResponse& all, const ConflictQuery& query) {
-  const std::vector<std::string> commands = SideCommands(all, query.mountpoint);
-  if (commands.empty() || query.mountpoint.empty()) {
-    return Status::Ok();
-  }
-  ops::AdminRequest request;
-  request.mutable_history()->set_action(admin::HistoryRequest::STATUS);
-  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(query.mounted, request));
-  const admin::HistoryStatus& history = response.history().status();
-  if (history.uses_moments() && history.keep_micros() > 0) {
-    PrintLine("If files belong together, get their directory whole, as one machine had it:");
-    for (const std::string& command : commands) {
-      PrintLine("  " + command);
-    }
-  }
-  return Status::Ok();
-}
-
 // Locks each database that has a conflict copy, and the copy.
 Status LockDatabases(const admin::ConflictsResponse& found, const std::string& mountpoint,
                      DatabaseLocks* locks) {
@@ -105,6 +86,25 @@ Status LockDatabases(const admin::ConflictsResponse& found, const std::string& m
 }
 
 }  // namespace
+
+Status PrintSides(const admin::ConflictsResponse& all, const AdminFlags& mounted,
+                  const std::string& mountpoint) {
+  const std::vector<std::string> commands = SideCommands(all, mountpoint);
+  if (commands.empty() || mountpoint.empty()) {
+    return Status::Ok();
+  }
+  ops::AdminRequest request;
+  request.mutable_history()->set_action(admin::HistoryRequest::STATUS);
+  KVFS_ASSIGN_OR_RETURN(const auto response, AskOnce(mounted, request));
+  const admin::HistoryStatus& history = response.history().status();
+  if (history.uses_moments() && history.keep_micros() > 0) {
+    PrintLine("If files belong together, get their directory whole, as one machine had it:");
+    for (const std::string& command : commands) {
+      PrintLine("  " + command);
+    }
+  }
+  return Status::Ok();
+}
 
 Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& path) {
   ConflictQuery query{.mounted = flags};
@@ -122,37 +122,29 @@ Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& pat
     return Print(flags, response.conflicts());
   }
   PrintGrouped(response.conflicts(), query.mountpoint);
-  KVFS_RETURN_IF_ERROR(PrintSides(response.conflicts(), query));
+  KVFS_RETURN_IF_ERROR(PrintSides(response.conflicts(), query.mounted, query.mountpoint));
   return kExitOk;
 }
 
-Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
-                             admin::ConflictsRequest::Action action) {
-  KVFS_ASSIGN_OR_RETURN(ConflictQuery query, QueryAbout(flags, path));
+Result<Settlement> SettleConflicts(const std::string& path, admin::ConflictsRequest::Action action,
+                                   SettleOptions options) {
+  KVFS_ASSIGN_OR_RETURN(ConflictQuery query, QueryAbout({}, path));
   const std::string& mountpoint = query.mountpoint;
   admin::ConflictsRequest* const request = query.request.mutable_conflicts();
-  if (action == admin::ConflictsRequest::LIST) {
-    KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
-    KVFS_RETURN_IF_ERROR(StoreOfFile(canonical).status());
-  }
   KVFS_ASSIGN_OR_RETURN(auto response, AskOnce(query.mounted, query.request));
-  if (response.conflicts().conflicts().empty()) {
+  if (response.conflicts().conflicts().empty() && options.descends) {
     request->set_descends(true);
     KVFS_ASSIGN_OR_RETURN(response, AskOnce(query.mounted, query.request));
   }
-  if (action == admin::ConflictsRequest::LIST) {
-    return Print(flags, response.conflicts());
-  }
-  if (response.conflicts().conflicts().empty()) {
-    return Status::NotFound(
-        path +
-        " has no recorded conflict; `kvfs-admin conflicts list` shows the files that have one");
+  if (action == admin::ConflictsRequest::LIST || response.conflicts().conflicts().empty()) {
+    return Settlement{.before = response.conflicts(), .removed = {}};
   }
   DatabaseLocks locks;
   if (action == admin::ConflictsRequest::NEWEST) {
     KVFS_RETURN_IF_ERROR(LockDatabases(response.conflicts(), mountpoint, &locks));
   }
   request->set_action(action);
+  request->set_is_dry_run(options.is_dry_run);
   KVFS_ASSIGN_OR_RETURN(response, AskOnce(query.mounted, query.request));
   // The answer shows the versions as they were before. NEWEST succeeds only if it removes every
   // copy that was there.
@@ -168,20 +160,38 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
       }
     }
   }
+  return Settlement{.before = response.conflicts(), .removed = removed};
+}
+
+Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
+                             admin::ConflictsRequest::Action action) {
+  if (action == admin::ConflictsRequest::LIST) {
+    KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
+    KVFS_RETURN_IF_ERROR(StoreOfFile(canonical).status());
+  }
+  KVFS_ASSIGN_OR_RETURN(const Settlement settled, SettleConflicts(path, action, {.descends = true}));
+  const auto& [before, removed] = settled;
+  if (action == admin::ConflictsRequest::LIST) {
+    return Print(flags, before);
+  }
+  if (before.conflicts().empty()) {
+    return Status::NotFound(
+        path + " has no recorded conflict; `kvfs conflicts` shows the files that have one");
+  }
   if (flags.json) {
-    json out = ToJson(response.conflicts());
+    json out = ToJson(before);
     out["removed"] = removed;
     PrintJson(out);
     return kExitOk;
   }
-  Print(flags, response.conflicts());
+  Print(flags, before);
   for (const std::string& copy : removed) {
     PrintLine("removed " + copy);
   }
   if (removed.empty()) {
     std::printf("resolved; no file was removed\n");
   }
-  if (response.conflicts().conflicts_size() >= kConflictsPerReply) {
+  if (before.conflicts_size() >= kConflictsPerReply) {
     PrintLine("there may be more conflicts; run the command again");
   }
   return kExitOk;

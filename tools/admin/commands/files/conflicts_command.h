@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "kvcore/base/status.h"
 #include "kvcore/proto/admin.pb.h"
@@ -16,5 +17,21 @@ Result<int> ListConflictsCommand(const AdminFlags& flags, const std::string& pat
 // are the conflicts below it.
 Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
                              admin::ConflictsRequest::Action action);
+
+struct Settlement {
+  admin::ConflictsResponse before;   // empty if there was no conflict
+  std::vector<std::string> removed;  // paths of copies
+};
+struct SettleOptions {
+  bool descends = false;  // as ConflictsCommand() does
+  bool is_dry_run = false;
+};
+// Does what ConflictsCommand() does, and prints nothing.
+Result<Settlement> SettleConflicts(const std::string& path, admin::ConflictsRequest::Action action,
+                                   SettleOptions options);
+
+// Prints how to get each side's directories whole, if the machines keep what they have shown.
+Status PrintSides(const admin::ConflictsResponse& all, const AdminFlags& mounted,
+                  const std::string& mountpoint);
 
 }  // namespace kvfs::tools

@@ -1,14 +1,18 @@
 #include "tools/admin/commands/files/history_commands.h"
 
 #include <unistd.h>
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
+#include <filesystem>
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/long_request.h"
 #include "tools/admin/render/print.h"
+#include "tools/admin/render/render_changes.h"
 #include "tools/admin/render/render_history.h"
+#include "tools/common/cli/confirm.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/time_input.h"
@@ -111,15 +115,24 @@ Status ExecuteDiff(const HistoryFlags& flags, const MountedPath& place) {
 
 Status ListOrPurge(const HistoryFlags& flags, const MountedPath& place) {
   KVFS_ASSIGN_OR_RETURN(
-      const auto request,
+      auto request,
       RequestFor(flags.purge ? HistoryRequest::PURGE : HistoryRequest::LIST, flags, place));
-  KVFS_ASSIGN_OR_RETURN(const auto answer, HistoryOf(Ask(place.data_directory, request), place));
-  if (flags.json) {
-    PrintJson(flags.purge ? nlohmann::json{{"purged", answer.count()}}
-                          : VersionsJson(answer, place.mountpoint));
+  request.mutable_history()->set_lists_groups(flags.json);
+  request.mutable_history()->set_lists_created(!flags.json);  // scripts expect versions only
+  request.mutable_history()->set_omits_versions(flags.only_groups);
+  KVFS_ASSIGN_OR_RETURN(auto answer, HistoryOf(Ask(place.data_directory, request), place));
+  if (flags.purge && flags.json) {
+    PrintJson({{"purged", answer.count()}});
   } else if (flags.purge) {
     PrintLine(place.path + ": " + Plural(answer.count(), "version") + " purged");
+  } else if (flags.json) {
+    nlohmann::json listing = VersionsJson(answer, place.mountpoint);
+    listing.update(GroupsJson(answer, place.mountpoint));
+    PrintJson(listing);
   } else {
+    if (isatty(STDOUT_FILENO) != 0) {
+      std::ranges::reverse(*answer.mutable_items());
+    }
     PrintText(VersionsText(answer, place.mountpoint));
   }
   return Status::Ok();
@@ -128,6 +141,34 @@ Status ListOrPurge(const HistoryFlags& flags, const MountedPath& place) {
 // The root's own path would add a slash.
 std::string UndoPath(const admin::HistoryResponse& answer, const MountedPath& place) {
   return answer.undo_path().size() > 1 ? place.mountpoint + answer.undo_path() : place.path;
+}
+
+// Sends a request that restores files, with a line of progress and an end by Ctrl-C.
+Result<admin::HistoryResponse> AskToRestore(const ops::AdminRequest& request,
+                                            const MountedPath& place) {
+  LongRequest restore;
+  restore.data_directory = place.data_directory;
+  restore.request = request;
+  restore.progress.mutable_history()->set_action(HistoryRequest::PROGRESS);
+  restore.cancel.mutable_history()->set_action(HistoryRequest::CANCEL);
+  restore.text = [](const ops::AdminResponse& progress, double) {
+    return RewindCountsText(progress.history());
+  };
+  return HistoryOf(AskLong(restore), place);
+}
+
+// Shows the plan and asks. Confines the request to that plan, whatever changes while the user reads.
+Status ConfirmUndo(const MountedPath& place, ops::AdminRequest* request) {
+  ops::AdminRequest trial = *request;
+  trial.mutable_history()->set_is_dry_run(true);
+  KVFS_ASSIGN_OR_RETURN(const auto plan, AskToRestore(trial, place));
+  PrintText(UndoPlanText(plan, place.mountpoint));
+  if (!Confirm("Undo this?", /*default_answer=*/false)) {
+    return Status::InvalidArgument("you have declined; nothing was changed");
+  }
+  *request->mutable_history()->mutable_group() = plan.groups(0);
+  request->mutable_history()->mutable_group()->clear_changes();
+  return Status::Ok();
 }
 
 }  // namespace
@@ -146,9 +187,7 @@ Result<int> HistoryCommand(const HistoryFlags& flags) {
 
 Result<int> RewindCommand(const HistoryFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, false));
-  LongRequest rewind;
-  rewind.data_directory = place.data_directory;
-  KVFS_ASSIGN_OR_RETURN(rewind.request, RequestFor(HistoryRequest::REWIND, flags, place));
+  KVFS_ASSIGN_OR_RETURN(auto request, RequestFor(HistoryRequest::REWIND, flags, place));
   if (flags.to.has_value()) {
     const Result<MountedPath> to = LocatePath(ExpandHome(*flags.to), true);
     if (!to.ok() || to->data_directory != place.data_directory) {
@@ -156,19 +195,17 @@ Result<int> RewindCommand(const HistoryFlags& flags) {
                                      ", because the copy shares its content; move it afterwards, "
                                      "or use `kvfs history --print`");
     }
-    rewind.request.mutable_history()->set_to(PathInMount(to->path));
+    request.mutable_history()->set_to(PathInMount(to->path));
+    std::error_code absent;
+    request.mutable_history()->set_to_names_file(!flags.to->ends_with('/') &&
+                                                 !std::filesystem::is_directory(to->path, absent));
   }
-  rewind.progress.mutable_history()->set_action(HistoryRequest::PROGRESS);
-  rewind.cancel.mutable_history()->set_action(HistoryRequest::CANCEL);
-  rewind.text = [](const ops::AdminResponse& progress, double) {
-    return RewindCountsText(progress.history());
-  };
-  KVFS_ASSIGN_OR_RETURN(const auto answer, HistoryOf(AskLong(rewind), place));
+  KVFS_ASSIGN_OR_RETURN(const auto answer, AskToRestore(request, place));
   if (flags.json) {
     PrintJson(RewindJson(answer, place.mountpoint));
   } else {
     PrintText(RewindStepsText(answer, place.mountpoint));
-    PrintLine(ShownText(answer, rewind.request.history()) + ": " + RewindCountsText(answer) +
+    PrintLine(ShownText(answer, request.history()) + ": " + RewindCountsText(answer) +
               (flags.dry_run ? ". This was a dry run; nothing has changed." : "."));
     if (!flags.dry_run && !flags.to.has_value() && answer.restored() + answer.removed() > 0) {
       PrintLine("To undo this: kvfs rewind " + ShellWord(UndoPath(answer, place)) + " --at " +
@@ -178,9 +215,42 @@ Result<int> RewindCommand(const HistoryFlags& flags) {
   if (!answer.stopped_by().empty()) {
     PrintError("kvfs rewind", place.path + ": " + answer.stopped_by() +
                                   "; to continue, run it again with --at " +
-                                  FormatExactTime(rewind.request.history().at()));
+                                  FormatExactTime(request.history().at()));
   }
   return answer.failed() == 0 && answer.stopped_by().empty() ? kExitOk : kExitProblems;
+}
+
+Result<int> UndoCommand(const HistoryFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, false));
+  KVFS_ASSIGN_OR_RETURN(auto request, RequestFor(HistoryRequest::UNDO, flags, place));
+  if (flags.id.has_value()) {
+    KVFS_ASSIGN_OR_RETURN(*request.mutable_history()->mutable_group(), ParseGroupId(*flags.id));
+  }
+  const bool asks = !flags.dry_run && !flags.yes && !flags.json && CanAsk();
+  if (asks) {
+    KVFS_RETURN_IF_ERROR(ConfirmUndo(place, &request));
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto answer, AskToRestore(request, place));
+  if (flags.json) {
+    nlohmann::json undone = RewindJson(answer, place.mountpoint);
+    undone["group"] = GroupJson(answer.groups(0), place.mountpoint);
+    PrintJson(undone);
+  } else if (flags.dry_run) {
+    PrintText(UndoPlanText(answer, place.mountpoint));
+    PrintLine("This was a dry run; nothing has changed.");
+  } else {
+    PrintText(UndoneText(answer, place.mountpoint, /*was_shown=*/asks));
+    if (answer.restored() + answer.removed() > 0) {
+      PrintLine("To take this back: kvfs undo " + ShellWord(place.path));
+    }
+  }
+  const bool was_stopped = !answer.stopped_by().empty() && !flags.dry_run;
+  if (was_stopped) {
+    PrintError("kvfs undo", place.path + ": " + answer.stopped_by() +
+                                "; to continue, run it again with --id " +
+                                GroupId(answer.groups(0)));
+  }
+  return answer.failed() == 0 && !was_stopped ? kExitOk : kExitProblems;
 }
 
 }  // namespace kvfs::tools

@@ -1,4 +1,4 @@
-// `kvfs history` and `kvfs rewind`. Each returns its exit code.
+// `kvfs history`, `kvfs rewind` and `kvfs undo`. Each returns its exit code.
 #pragma once
 
 #include <cstdint>
@@ -13,17 +13,21 @@ struct HistoryFlags {
   std::optional<std::string> at;
   std::optional<std::string> keep;
   std::optional<std::string> to;
+  std::optional<std::string> id;  // of the group to undo
   std::string machine;
   bool before_merge = false;
   uint32_t limit = 100;
   bool purge = false;
   bool print = false;
   bool diff = false;
+  bool only_groups = false;
   bool dry_run = false;
+  bool yes = false;
   bool json = false;
 };
 
 Result<int> HistoryCommand(const HistoryFlags& flags);
 Result<int> RewindCommand(const HistoryFlags& flags);
+Result<int> UndoCommand(const HistoryFlags& flags);
 
 }  // namespace kvfs::tools

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <iterator>
 #include <vector>
 
 #include "kvcore/base/plural.h"
@@ -19,7 +20,6 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
-#include "tools/common/cli/printable.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -182,7 +182,7 @@ Result<Versions> VersionsOf(const FileConflicts& file, const std::string& path) 
   }
   if (found.copies.empty()) {
     return Status::NotFound(
-        path + " has no conflicting versions to merge; see `kvfs-admin conflicts list`");
+        path + " has no conflicting versions to merge; see `kvfs conflicts`");
   }
   return found;
 }
@@ -206,20 +206,24 @@ Result<std::vector<StampedFile>> StampCopies(const Versions& versions) {
   return files;
 }
 
-// Removes the copies once the file has its new content, closes their conflicts, and reports.
-// `kept` is the version that --keep has chosen, or empty after a merge.
-Result<int> FinishMerge(const AdminFlags& flags, FileConflicts file, const Versions& versions,
-                        const std::vector<StampedFile>& obsolete, const std::string& kept,
-                        bool has_markers) {
+// Removes the copies once the file has its new content, and closes their conflicts.
+Result<Merged> FinishMerge(FileConflicts file, const Versions& versions,
+                           const std::vector<StampedFile>& obsolete, bool has_markers,
+                           bool is_dry_run) {
   const auto& [target, copies, is_three_way] = versions;
-  std::vector<std::string> removed;
+  Merged merged{.path = target.path,
+                .copies = copies.size(),
+                .is_three_way = is_three_way,
+                .has_markers = has_markers};
+  for (const StampedFile& copy : obsolete) {
+    merged.removed.push_back(copy.path);
+  }
+  if (is_dry_run) {
+    return merged;
+  }
   for (const StampedFile& copy : obsolete) {
     if (const Status discarded = DiscardFile(copy); !discarded.ok()) {
       return discarded.Annotate("merged " + target.path + ", but cannot remove a copy");
-    }
-    removed.push_back(copy.path);
-    if (!flags.json) {
-      PrintLine("removed " + copy.path);
     }
   }
   // By the names of the copies, so that conflicts that were not merged stay listed.
@@ -228,22 +232,14 @@ Result<int> FinishMerge(const AdminFlags& flags, FileConflicts file, const Versi
     file.request.mutable_conflicts()->set_path(PathInMount(copy.path));
     KVFS_RETURN_IF_ERROR(Ask(file.data, file.request).status());
   }
-  if (flags.json) {
-    PrintJson({{"merged", target.path},
-               {"copies", copies.size()},
-               {"base", is_three_way ? "ancestor" : ""},
-               {"markers", has_markers},
-               {"removed", removed}});
-  } else if (!kept.empty()) {
-    PrintLine(target.path + ": kept the version in " + stdfs::path(kept).filename().string());
-  } else {
-    PrintText(Printable(target.path) + ": merged with " + Plural(copies.size(), "other version") +
-              (is_three_way ? ", from their common ancestor\n" : ", without a common ancestor\n"));
-  }
-  if (has_markers && !flags.json) {
-    PrintToStderr(target.path + ": edit the lines between <<<<<<< and >>>>>>>");
-  }
-  return has_markers ? kExitProblems : kExitOk;
+  return merged;
+}
+
+// Judges as diff(1) does, so that a video is not copied three times only to be refused.
+bool LooksBinary(const std::string& path) {
+  std::string head(4096, '\n');
+  std::ifstream(path, std::ios::binary).read(head.data(), static_cast<std::streamsize>(head.size()));
+  return head.contains('\0');
 }
 
 }  // namespace
@@ -265,7 +261,7 @@ Result<int> AncestorCommand(const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(const FileConflicts file, ConflictsOf(path));
   if (file.conflicts.empty()) {
     return Status::NotFound(path +
-                            " has no recorded content conflict; see `kvfs-admin conflicts list`");
+                            " has no recorded content conflict; see `kvfs conflicts`");
   }
   if (!file.conflicts.back().has_ancestor()) {
     return Status::NotFound(path +
@@ -276,7 +272,8 @@ Result<int> AncestorCommand(const std::string& path) {
   return kExitOk;
 }
 
-Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const MergeFlags& how) {
+Result<Merged> MergeVersions(const std::string& path, const MergeFlags& how) {
+  const bool is_dry_run = how.is_dry_run || how.prints;
   KVFS_ASSIGN_OR_RETURN(FileConflicts file, ConflictsOf(path));
   KVFS_ASSIGN_OR_RETURN(Versions versions, VersionsOf(file, path));
   auto& [target, copies, is_three_way] = versions;
@@ -285,7 +282,7 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
       std::ranges::count(copies, named, &Input::path) == 0) {
     return Status::InvalidArgument(path +
                                    " is another name of one of the versions; pass a path that "
-                                   "`kvfs-admin conflicts show` prints");
+                                   "`kvfs conflicts` prints");
   }
   DatabaseLocks locks;
   KVFS_RETURN_IF_ERROR(locks.Add(target.path));
@@ -294,17 +291,21 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
   }
   if (how.keeps_path && !locks.empty()) {
     // Not in place: an idle connection on another machine would trust its cached pages.
-    if (named != target.path) {
+    if (named != target.path && !is_dry_run) {
       KVFS_RETURN_IF_ERROR(ExchangeDatabases(target.path, named));
     }
     KVFS_ASSIGN_OR_RETURN(const auto losers, StampCopies(versions));
-    return FinishMerge(flags, file, versions, losers, named, /*has_markers=*/false);
+    return FinishMerge(file, versions, losers, /*has_markers=*/false, is_dry_run);
   }
   if (!how.keeps_path || named != target.path) {
     KVFS_RETURN_IF_ERROR(CheckSelfContained(target.path));
   }
   for (const Input& copy : copies) {
     KVFS_RETURN_IF_ERROR(CheckSelfContained(copy.path));
+  }
+  const bool is_built_in = how.command == kLineMergeCommand;
+  if (is_built_in && LooksBinary(target.path)) {
+    return Merged{.refusal = target.path + " is not a text file; nothing was changed"};
   }
 
   WorkDirectory work;
@@ -330,7 +331,6 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
       KVFS_RETURN_IF_ERROR(copy.path == named ? Copy(theirs, mine) : Status::Ok());
       continue;
     }
-    const bool is_built_in = how.command == kLineMergeCommand;
     const Outcome outcome =
         is_built_in
             ? RunCommand({"sh", "-c", kLineMerge, "merge", mine, base, theirs, NameOf(target),
@@ -339,23 +339,20 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
     const bool collides = is_built_in && outcome.exit_code == 1;
     has_markers = has_markers || collides;
     if (collides && !how.allows_markers) {
-      PrintToStderr(copy.path +
-                    ": both sides changed the same lines; nothing was changed. Add --markers to "
-                    "get both in the file");
-      return kExitProblems;
+      return Merged{.refusal = copy.path +
+                               ": both sides changed the same lines; nothing was changed. Add "
+                               "--markers to get both in the file"};
     }
     if (outcome.exit_code != 0 && !collides) {
       std::fputs(outcome.output.c_str(), stderr);
-      PrintToStderr(copy.path + ": the merge command exited with " +
-                    std::to_string(outcome.exit_code) + "; nothing was changed");
-      return kExitProblems;
+      return Merged{.refusal = copy.path + ": the merge command exited with " +
+                               std::to_string(outcome.exit_code) + "; nothing was changed"};
     }
   }
   if (!stdfs::is_regular_file(stdfs::path(mine))) {
-    PrintToStderr(
-        target.path +
-        ": the merge command left no result in MINE, its first argument; nothing was changed");
-    return kExitProblems;
+    return Merged{.refusal = target.path +
+                             ": the merge command left no result in MINE, its first argument; "
+                             "nothing was changed"};
   }
   // An interactive merge can take hours, and the result lacks what was written meanwhile.
   KVFS_ASSIGN_OR_RETURN(const auto obsolete, StampCopies(versions));
@@ -364,17 +361,53 @@ Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const
   for (const Input& input : inputs) {
     if (!input.IsUnchanged()) {
       work.Keep();
-      PrintToStderr(input.path +
-                    " was changed during the merge, so the result was not applied. Run the command "
-                    "again. The result of this run is in " +
-                    mine);
-      return kExitProblems;
+      return Merged{.refusal = input.path +
+                               " was changed during the merge, so the result was not applied. Run "
+                               "the command again. The result of this run is in " +
+                               mine};
     }
   }
-  if (!how.keeps_path || named != target.path) {
+  if (how.prints) {
+    std::ifstream result(mine, std::ios::binary);
+    PrintRaw(std::string(std::istreambuf_iterator<char>(result), {}));
+  }
+  if (!is_dry_run && (!how.keeps_path || named != target.path)) {
     KVFS_RETURN_IF_ERROR(Install(mine, target, &work));
   }
-  return FinishMerge(flags, file, versions, obsolete, how.keeps_path ? named : "", has_markers);
+  return FinishMerge(file, versions, obsolete, has_markers, is_dry_run);
+}
+
+Result<int> MergeCommand(const AdminFlags& flags, const std::string& path, const MergeFlags& how) {
+  KVFS_ASSIGN_OR_RETURN(const Merged merged, MergeVersions(path, how));
+  if (!merged.refusal.empty()) {
+    PrintToStderr(merged.refusal);
+    return kExitProblems;
+  }
+  const int code = merged.has_markers ? kExitProblems : kExitOk;
+  if (how.prints) {
+    return code;
+  }
+  if (flags.json) {
+    PrintJson({{"merged", merged.path},
+               {"copies", merged.copies},
+               {"base", merged.is_three_way ? "ancestor" : ""},
+               {"markers", merged.has_markers},
+               {"removed", merged.removed}});
+    return code;
+  }
+  for (const std::string& copy : merged.removed) {
+    PrintLine("removed " + copy);
+  }
+  if (how.keeps_path) {
+    PrintLine(merged.path + ": kept the version in " + stdfs::path(path).filename().string());
+  } else {
+    PrintLine(merged.path + ": merged with " + Plural(merged.copies, "other version") +
+              (merged.is_three_way ? ", from their common ancestor" : ", without a common ancestor"));
+  }
+  if (merged.has_markers) {
+    PrintToStderr(merged.path + ": edit the lines between <<<<<<< and >>>>>>>");
+  }
+  return code;
 }
 
 }  // namespace kvfs::tools

@@ -2,7 +2,9 @@
 // conflict; and `conflicts ancestor`, for who does that by hand.
 #pragma once
 
+#include <cstddef>
 #include <string>
+#include <vector>
 
 #include "kvcore/base/status.h"
 #include "tools/admin/connect/admin_flags.h"
@@ -18,7 +20,20 @@ struct MergeFlags {
   std::string command;
   bool allows_markers = false;  // of the line merge, where both sides changed the same lines
   bool keeps_path = false;      // no merge: the result is the version that the path names
+  bool is_dry_run = false;
+  bool prints = false;  // writes the result to standard output, and changes nothing
 };
+
+struct Merged {
+  std::string refusal{};  // if not empty, why nothing was changed
+  std::string path{};     // of the file that has the result
+  size_t copies = 0;
+  bool is_three_way = false;
+  bool has_markers = false;
+  std::vector<std::string> removed{};
+};
+// Does what MergeCommand() does, and prints no report.
+Result<Merged> MergeVersions(const std::string& path, const MergeFlags& how);
 
 // Merges each conflict copy into the file. Then the result is the file's content, and the copies
 // go. BASE is their common ancestor, empty where none is known. kExitProblems: the result has

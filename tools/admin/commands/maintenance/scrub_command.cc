@@ -15,6 +15,7 @@
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 
 namespace kvfs::tools {
 namespace {
@@ -115,11 +116,12 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
   KVFS_ASSIGN_OR_RETURN(const auto nodes, AskEveryNode(asker.get(), who));
   json lines = json::array();
   size_t problems = 0;
+  const std::string noun = ProgramName() == "kvfs" ? "machine " : "node ";
   for (const NodeAnswer& node : nodes) {
     if (node.node < from.node) {
       continue;
     }
-    const std::string name = node.node == 0 ? "local store" : "node " + std::to_string(node.node);
+    const std::string name = node.node == 0 ? "local store" : noun + std::to_string(node.node);
     Status files = node.response.status();  // why it cannot be asked, if it cannot
     Result<admin::CheckResponse> items = admin::CheckResponse();
     if (node.response.ok()) {
@@ -128,8 +130,8 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
       check.what = node.node == 0 ? "checking" : "checking " + name;
       check.begin_place = node.node == from.node ? from.place : 0;
       const auto interrupted = [&](uint32_t place) {
-        return Status::Unavailable("interrupted; resume with `kvfs-admin scrub --from " +
-                                   std::to_string(node.node) + "/" + std::to_string(place) + "`");
+        return Status::Unavailable("interrupted; resume with --from " +
+                                   std::to_string(node.node) + "/" + std::to_string(place));
       };
       // First, since it mends what other nodes have.
       items = CheckInPieces(check, &interrupts);

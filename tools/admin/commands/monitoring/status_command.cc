@@ -8,6 +8,7 @@
 
 #include "kvcore/base/plural.h"
 #include "kvcore/ops/findings.h"
+#include "tools/admin/commands/cluster/cluster_commands.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/cluster_of.h"
 #include "tools/admin/connect/mount_queries.h"
@@ -102,6 +103,9 @@ class StatusSource {
     }
     // Only now that the store is known to answer.
     AddStoredFacts(std::bind_front(&Asker::Ask, daemon_.get()), status->mutable_filesystem());
+    if (status->has_journal()) {
+      NameFilesInTransit(std::bind_front(&Asker::Ask, daemon_.get()), status->mutable_journal());
+    }
     const admin::ConflictsResponse& found = answer->conflicts();
     const uint32_t count =
         found.has_count() ? found.count() : static_cast<uint32_t>(found.conflicts_size());
@@ -142,6 +146,24 @@ Result<Overview> AskForOverview(const AdminFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const auto source, StatusSource::Open(flags));
   KVFS_ASSIGN_OR_RETURN(const admin::StatusResponse status, source->Ask());
   return OverviewOf(status);
+}
+
+Result<int> MachinesCommand(const AdminFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const auto source, StatusSource::Open(flags));
+  KVFS_ASSIGN_OR_RETURN(const admin::StatusResponse status, source->Ask());
+  const Overview overview = OverviewOf(status);
+  if (!flags.json) {
+    PrintText(MachinesText(overview));
+    return kExitOk;
+  }
+  const Result<admin::MembersResponse> members = AskForMembers(flags);
+  if (!members.ok() && status.has_cluster()) {
+    return members.status();
+  }
+  nlohmann::json out = ToJson(members.ok() ? *members : admin::MembersResponse());
+  out["machines"] = ToJson(overview)["machines"];
+  PrintJson(out);
+  return kExitOk;
 }
 
 int WatchStatus(bool is_json, StatusView view, const std::function<Result<int>()>& show) {

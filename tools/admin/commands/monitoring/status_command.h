@@ -19,4 +19,7 @@ Result<int> StatusCommand(const AdminFlags& flags, bool watch, StatusView view =
 // Calls `show` on a cleared screen every two seconds, until nobody reads the output.
 int WatchStatus(bool is_json, StatusView view, const std::function<Result<int>()>& show);
 
+// `kvfs machines`: the machines of `kvfs status`, as a table.
+Result<int> MachinesCommand(const AdminFlags& flags);
+
 }  // namespace kvfs::tools

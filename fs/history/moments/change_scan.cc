@@ -1,0 +1,142 @@
+#include "fs/history/moments/change_scan.h"
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <utility>
+
+namespace kvfs::fs::moments {
+namespace {
+
+Place PlaceOfLink(const pb::Link& link) { return {.directory = link.parent(), .name = link.name()}; }
+
+class ChangeScanner {
+ public:
+  ChangeScanner(const Rows* rows, std::span<const pb::Moment> moments)
+      : rows_(rows), moments_(moments) {}
+
+  Status Add(const Subject& subject, const Row& row) {
+    const auto next = std::ranges::upper_bound(moments_, row.tag, {}, &pb::Moment::tag);
+    if (next == moments_.begin()) {
+      return Status::Ok();  // no moment has the state before it
+    }
+    const pb::Moment& moment = *std::prev(next);
+    const int64_t begin = row.wall_until != 0
+                              ? row.wall_until
+                              : moment.wall_since() + moment.until() - moment.since();
+    Change change{.time = {.author = row.author, .tag = moment.tag(), .begin = begin, .end = begin},
+                  .row_tag = row.tag};
+    return subject.is_entry() ? AddName(subject, row, std::move(change))
+                              : AddInode(subject, row, std::move(change));
+  }
+
+  std::vector<Change>& changes() { return changes_; }
+
+ private:
+  Status AddName(const Subject& subject, const Row& row, Change change) {
+    const keys::DentryParts parts = keys::ParseDentry(subject.ck).value_or(keys::DentryParts());
+    change.place = {.directory = subject.home, .name = Bytes(parts.name)};
+    change.name_hash = parts.hash;
+    if (row.saved.has_value()) {
+      KVFS_ASSIGN_OR_RETURN(const pb::Dentry entry, DecodeDentry(row.saved->value()));
+      change.before = {.ino = entry.ino(), .home = entry.home()};
+      if (row.saved->cause() == pb::HistoryEntry::RENAMED) {
+        KVFS_ASSIGN_OR_RETURN(const auto moved, rows_->ShownRecord(change.before, row.tag + 1));
+        if (moved.has_value() && moved->has_sole_link()) {
+          change.moved_to = PlaceOfLink(moved->sole_link());
+        }
+      }
+    }
+    // A merge rewrites entries that stay as they are for programs.
+    if (change.moved_to != change.place) {
+      changes_.push_back(std::move(change));
+    }
+    return Status::Ok();
+  }
+
+  // The rows of its names say that an inode was made or deleted.
+  Status AddInode(const Subject& subject, const Row& row, Change change) {
+    if (!row.saved.has_value() || row.saved->cause() == pb::HistoryEntry::DELETED) {
+      return Status::Ok();
+    }
+    change.before = {.ino = subject.owner, .home = subject.home};
+    KVFS_ASSIGN_OR_RETURN(const pb::Inode before, DecodeInode(row.saved->value()));
+    if (row.saved->cause() == pb::HistoryEntry::NAMED) {  // a write may have followed
+      KVFS_ASSIGN_OR_RETURN(const auto after, RecordAfter(*rows_, change));
+      if (!after.has_value() || HaveSameContent(before, *after)) {
+        return Status::Ok();
+      }
+    }
+    if (!before.has_sole_link()) {
+      return AddForEachLink(change);
+    }
+    change.place = PlaceOfLink(before.sole_link());
+    changes_.push_back(std::move(change));
+    return Status::Ok();
+  }
+
+  Status AddForEachLink(const Change& change) {
+    KVFS_ASSIGN_OR_RETURN(const std::vector<pb::Link> links, rows_->PresentLinks(change.before));
+    for (const pb::Link& link : links) {
+      changes_.emplace_back(change).place = PlaceOfLink(link);
+    }
+    return Status::Ok();
+  }
+
+  const Rows* const rows_;
+  const std::span<const pb::Moment> moments_;
+  std::vector<Change> changes_;
+};
+
+void FindSources(std::vector<Change>* changes) {
+  std::map<std::pair<int64_t, Place>, size_t> moves;  // by tag and destination
+  for (size_t i = 0; i < changes->size(); ++i) {
+    if (const Change& change = (*changes)[i]; change.moved_to.has_value()) {
+      moves[{change.time.tag, *change.moved_to}] = i;
+    }
+  }
+  for (Change& change : *changes) {
+    if (const auto move = moves.find({change.time.tag, change.place}); move != moves.end()) {
+      change.source = move->second;
+    }
+  }
+}
+
+}  // namespace
+
+Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Moment> moments) {
+  ChangeScanner scanner(&rows, moments);
+  const Rows::Visitor visit = [&](ByteView key, const std::vector<Row>& saved) -> Result<bool> {
+    const Subject subject = ParseSubject(key);
+    if (subject.is_entry() || subject.is_record()) {
+      for (const Row& row : saved) {
+        KVFS_RETURN_IF_ERROR(scanner.Add(subject, row));
+      }
+    }
+    return true;
+  };
+  KVFS_RETURN_IF_ERROR(rows.VisitItems(visit));
+  std::vector<Change> changes = std::move(scanner.changes());
+  std::ranges::stable_sort(changes, {}, [](const Change& change) {
+    return std::pair(change.time.tag, change.time.begin);
+  });
+  FindSources(&changes);
+  return changes;
+}
+
+Result<std::optional<pb::Inode>> RecordAfter(const Rows& rows, const Change& change) {
+  InodeRef ref = change.before;
+  if (change.name_hash.has_value()) {
+    const Bytes ck = keys::Dentry(*change.name_hash, change.place.name);
+    KVFS_ASSIGN_OR_RETURN(const auto value,
+                          rows.At(change.place.directory, ck, change.row_tag + 1));
+    if (!value.has_value()) {
+      return std::optional<pb::Inode>();
+    }
+    KVFS_ASSIGN_OR_RETURN(const pb::Dentry entry, DecodeDentry(*value));
+    ref = {.ino = entry.ino(), .home = entry.home()};
+  }
+  return rows.ShownRecord(ref, change.row_tag + 1);
+}
+
+}  // namespace kvfs::fs::moments

@@ -1,0 +1,40 @@
+// Finds the changes that the rows record, in one pass over them. The time that it takes follows the
+// size of the history, and not that of the tree.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "fs/history/moments/change_groups.h"
+#include "fs/history/moments/rows.h"
+
+namespace kvfs::fs::moments {
+
+struct Place {
+  Ino directory = 0;
+  Bytes name{};
+
+  auto operator<=>(const Place&) const = default;
+};
+
+// What one row says: a name has changed, or the inode that has it.
+struct Change {
+  ChangeTime time{};
+  int64_t row_tag = 0;
+  Place place{};
+  std::optional<uint64_t> name_hash{};  // if it is the name that has changed
+  InodeRef before{};                    // what the name led to; ino 0: it is new
+  std::optional<Place> moved_to{};
+  std::optional<size_t> source{};  // the index of the change that has moved an inode to this name
+};
+
+// Returns the changes that follow the first of `moments`, ordered by tag and begin. Their ends equal
+// their begins.
+Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Moment> moments);
+
+// Returns what the name led to after the change, if anything.
+Result<std::optional<pb::Inode>> RecordAfter(const Rows& rows, const Change& change);
+
+}  // namespace kvfs::fs::moments

@@ -1,0 +1,25 @@
+#include "fs/history/restore/selection.h"
+
+#include <gtest/gtest.h>
+
+#include <set>
+
+namespace kvfs::fs::history {
+namespace {
+
+TEST(Selection, NamesLeadToEachSelectedPathAndNoOther) {
+  pb::UndoPlan plan;
+  for (const char* const path : {"/a/b/c", "/a/b/d", "/a.txt", "/a0", "/ab/e"}) {
+    plan.add_paths(path);
+  }
+  plan.add_moved("/ab/e");
+  const Selection selection(plan);
+  EXPECT_EQ(selection.NamesIn(""), (std::set<Bytes>{"a", "a.txt", "a0", "ab"}));
+  EXPECT_EQ(selection.NamesIn("/a"), std::set<Bytes>{"b"});
+  EXPECT_TRUE(selection.NamesIn("/a0").empty());
+  EXPECT_EQ(selection.MovedNamesIn(""), std::set<Bytes>{"ab"});
+  EXPECT_FALSE(selection.Has("/a"));
+}
+
+}  // namespace
+}  // namespace kvfs::fs::history

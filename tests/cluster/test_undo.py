@@ -1,0 +1,132 @@
+"""`kvfs undo` takes back one machine's latest changes, and nothing else."""
+
+import json
+import sqlite3
+import time
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from joined_machines import JoinedMachines, eventually
+from terminal import Terminal
+
+SHOW = "grep -r . . | LC_ALL=C sort"
+
+
+def pause():
+    time.sleep(2.2)
+
+
+class Undo(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.machines = JoinedMachines(2)
+        cls.addClassCleanup(cls.machines.close)
+        cls.machines.shell(1, "", "echo .env > .kvfsignore")
+
+    def setUp(self):
+        self.directory = self._testMethodName
+        self.path = self.machines.path(1, self.directory)
+        self.path.mkdir()
+
+    def on(self, machine, script, code=0):
+        return self.machines.shell(machine, self.directory, script, code)
+
+    def given(self, script):
+        self.on(1, f"{script}; kvfs sync .")
+        pause()
+
+    def groups(self):
+        return json.loads(self.on(1, "kvfs history --json --groups"))["groups"]
+
+    def test_each_kind_of_change_is_undone_and_so_is_the_undo(self):
+        self.given("mkdir -p tree/empty moved; echo 1 | tee tree/f moved/f saved renamed mode; seq 99999 > big")
+        before = harness.describe_tree(self.path, times=False)
+        self.on(1, "rm -r tree; mv moved there; echo 2 > there/f; echo 2 > saved; mv renamed other; "
+                   "chmod 600 mode; echo 2 >> big; mkdir new; echo 2 > new/f")
+        after = harness.describe_tree(self.path, times=False)
+        self.assertIn(f"restore {self.path}/tree/f", self.on(1, "kvfs undo --dry-run"))
+        self.assertEqual(harness.describe_tree(self.path, times=False), after)
+        for wanted in (before, after, before):
+            self.on(1, "kvfs undo")
+            self.assertEqual(harness.describe_tree(self.path, times=False), wanted)
+        eventually(lambda: self.machines.check_one_tree(self.directory))
+
+    def test_move_goes_back_although_only_its_destination_is_named(self):
+        self.given("mkdir a b a/d; echo 1 | tee a/f a/d/g")
+        self.on(1, "mv a/f a/d b; kvfs undo b")
+        self.assertEqual(self.on(1, SHOW), "./a/d/g:1\n./a/f:1\n")
+
+    def test_other_machines_changes_of_the_same_period_stay(self):
+        self.given("echo 0 | tee mine theirs both")
+        self.on(1, "echo 1 | tee mine both; mkdir new; kvfs sync .")
+        self.on(2, "echo 2 | tee theirs both new/f; kvfs sync .")
+        own = next(group for group in self.groups() if group["id"].startswith("0-"))
+        said = self.on(1, f"kvfs undo --id {own['id']}", code=2)
+        self.assertIn(f"NOT UNDONE {self.path}/both", said)
+        self.assertEqual(self.on(1, SHOW), "./both:2\n./mine:0\n./new/f:2\n./theirs:2\n")
+
+    def test_other_machines_deletion_is_undone_here(self):
+        self.given("mkdir d; echo 1 > d/f")
+        self.on(2, "rm -r d; kvfs sync .")
+        group = self.groups()[0]
+        self.assertEqual([(one["change"], one["type"]) for one in group["changes"]],
+                         [("deleted", "directory"), ("deleted", "file")])
+        self.assertIn(f"2 changes by {group['machine']}", self.on(1, "kvfs undo"))
+        self.assertEqual(self.on(1, SHOW), "./d/f:1\n")
+
+    def test_terminal_is_asked_and_saves_made_meanwhile_stay(self):
+        self.given("echo 0 | tee a b")
+        self.on(1, "echo 1 | tee a b")
+        with Terminal(self.machines, 1, "kvfs", "undo", self.path) as terminal:
+            self.assertIn(f"restore {self.path}/a", terminal.read_until("[y/N]"))
+            terminal.type("")
+            self.assertEqual(terminal.finish()[0], 1)
+        self.assertEqual(self.on(1, SHOW), "./a:1\n./b:1\n")
+        with Terminal(self.machines, 1, "kvfs", "undo", self.path) as terminal:
+            terminal.read_until("[y/N]")
+            self.on(1, "echo 2 | tee b c")
+            terminal.type("y")
+            self.assertEqual(terminal.finish()[0], 2)
+        self.assertEqual(self.on(1, SHOW), "./a:0\n./b:2\n./c:2\n")
+
+    def test_local_files_return_and_none_is_removed(self):
+        self.given("mkdir old; echo 1 | tee old/f old/.env")
+        self.on(1, "rm -r old; mkdir new; echo 2 | tee new/f new/.env")
+        self.on(1, "kvfs undo", code=2)
+        self.assertEqual(self.on(1, SHOW), "./new/.env:2\n./old/.env:1\n./old/f:1\n")
+
+    def test_repository_that_was_used_since_stays_whole(self):
+        self.given("repository")
+        self.given("commit one")
+        first = self.groups()[0]["id"]
+        self.on(1, f"commit two; kvfs undo --id {first}", code=2)
+        self.assertEqual(self.on(1, "git fsck --no-dangling; git log --format=%s"), "two\none\nbase\n")
+
+    def test_open_database_is_refused(self):
+        self.given("sqlite3 db 'create table t(a)'")
+        connection = sqlite3.connect(self.path / "db", isolation_level=None)
+        connection.execute("insert into t values(1)")
+        self.assertIn("Nothing was changed", self.on(1, "kvfs undo", code=1))
+        connection.close()
+        self.assertEqual(self.on(1, "kvfs undo > /dev/null; sqlite3 db 'select count(*) from t'"), "0\n")
+
+    def test_history_on_a_terminal_and_a_copy_of_one_file(self):
+        self.given("echo 1 > f")
+        self.on(1, "mv f f~; echo 2 > f; rm f~")
+        with Terminal(self.machines, 1, "kvfs", "history", self.path / "f") as terminal:
+            self.assertEqual([line.split()[2] for line in terminal.finish()[1].splitlines()[1:]],
+                             ["saved", "created"])
+        then = self.groups()[0]["before"]
+        self.on(1, f"mkdir d; for to in old d new/; do kvfs rewind f --at {then} --to $to; done")
+        self.assertEqual(self.on(1, SHOW), "./d/f:1\n./f:2\n./new/f:1\n./old:1\n")
+
+    def test_bad_requests_change_nothing(self):
+        self.assertIn("no such change", self.on(1, "kvfs undo nothing", code=1))
+        self.assertIn("no such change", self.on(1, "kvfs undo --id 0-1-2", code=1))
+        self.assertIn("is not an id", self.on(1, "kvfs undo --id latest", code=1))
+        self.assertTrue(self.path.is_dir())
+
+
+if __name__ == "__main__":
+    harness.main()

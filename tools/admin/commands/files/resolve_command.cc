@@ -1,0 +1,343 @@
+#include "tools/admin/commands/files/resolve_command.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "kvcore/base/plural.h"
+#include "tools/admin/commands/files/conflicts_command.h"
+#include "tools/admin/conflicts/conflict_items.h"
+#include "tools/admin/conflicts/discard.h"
+#include "tools/admin/conflicts/git_command.h"
+#include "tools/admin/conflicts/git_directory.h"
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
+#include "tools/admin/connect/mount_queries.h"
+#include "tools/admin/render/print.h"
+#include "tools/common/cli/confirm.h"
+#include "tools/common/os/process.h"
+
+namespace kvfs::tools {
+namespace {
+
+constexpr int kMaxListedConflicts = 1000;  // in one reply
+constexpr size_t kMaxOfferedSides = 9;
+
+Result<admin::ConflictsResponse> OpenConflictsAt(const MountedPath& place) {
+  const std::string inside = place.path == place.mountpoint ? "" : PathInMount(place.path);
+  KVFS_ASSIGN_OR_RETURN(const auto response,
+                        Ask(place.data_directory, OpenConflictsRequest(inside)));
+  if (response.conflicts().conflicts().empty()) {
+    KVFS_RETURN_IF_ERROR(StoreOfFile(place.path).status());  // a typo must not say "no conflicts"
+  }
+  return response.conflicts();
+}
+
+// What is done to one item.
+struct Decision {
+  ResolveChoice choice = ResolveChoice::kNone;
+  std::string path{};  // the item's, or the side to keep
+};
+
+struct ChoiceWords {
+  const char* action;  // for programs
+  const char* done;
+};
+
+ChoiceWords WordsFor(ResolveChoice choice) {
+  switch (choice) {
+    case ResolveChoice::kNewest:
+      return {.action = "newest", .done = "kept the newest version of"};
+    case ResolveChoice::kKeep:
+      return {.action = "keep", .done = "kept the chosen version of"};
+    case ResolveChoice::kGit:
+      return {.action = "git", .done = "repaired"};
+    case ResolveChoice::kMerge:
+      return {.action = "merge", .done = "merged"};
+    default:
+      return {.action = "keep-both", .done = "kept all versions of"};
+  }
+}
+
+// Returns why a choice does not fit an item, or nothing.
+std::string WhyNotFor(const ConflictItem& item, ResolveChoice choice) {
+  const bool is_repository = item.type == ConflictItem::Type::kRepository;
+  if (is_repository && choice != ResolveChoice::kGit) {
+    return "it is a git repository; pass --git";
+  }
+  if (!is_repository && choice == ResolveChoice::kGit) {
+    return "it is not one of git's own files";
+  }
+  if (item.type == ConflictItem::Type::kOther &&
+      (choice == ResolveChoice::kMerge || choice == ResolveChoice::kKeep)) {
+    return "it has no second version; --keep-both takes it off the list";
+  }
+  return "";
+}
+
+std::vector<std::string> StampsOf(const ConflictItem& item) {
+  std::vector<std::string> stamps;
+  for (const ConflictSide& side : item.sides) {
+    const Result<StampedFile> file = StampFile(side.path);
+    stamps.push_back(file.ok() ? file->stamp.SerializeAsString() : "");
+  }
+  return stamps;
+}
+
+// Shows an item and asks. Returns nullopt if the user quits.
+std::optional<Decision> AskAbout(const ConflictItem& item) {
+  PrintLine("");
+  if (item.sides.empty()) {
+    PrintText(ConflictItemText(item));
+    const bool is_repository = item.type == ConflictItem::Type::kRepository;
+    const std::optional<char> key =
+        AskForKey(is_repository ? "Put the commits of all sides on branches? [y]es, [s]kip, [q]uit:"
+                                : "Take it off the list? [y]es, [s]kip, [q]uit:",
+                  "ysnq");
+    if (key.value_or('q') == 'q') {
+      return std::nullopt;
+    }
+    const ResolveChoice agreed = is_repository ? ResolveChoice::kGit : ResolveChoice::kKeepBoth;
+    return Decision{.choice = key == 'y' ? agreed : ResolveChoice::kNone, .path = item.path};
+  }
+  if (const Result<int> shown = DiffCommand(item.path); !shown.ok()) {
+    PrintLine(shown.status().message());
+  }
+  std::string keys = "bmsq";
+  const size_t offered = std::min(item.sides.size(), kMaxOfferedSides);
+  for (size_t i = 0; i < offered; ++i) {
+    keys += std::to_string(i + 1);
+    PrintText("[" + std::to_string(i + 1) + "] " + ConflictSideText(item.sides[i]) + "\n");
+  }
+  const std::string question =
+      "Keep [1-" + std::to_string(offered) + "], keep [b]oth, [m]erge, [s]kip, [q]uit:";
+  switch (const char key = AskForKey(question, keys).value_or('q')) {
+    case 'q':
+      return std::nullopt;
+    case 's':
+      return Decision();
+    case 'b':
+      return Decision{.choice = ResolveChoice::kKeepBoth, .path = item.path};
+    case 'm':
+      return Decision{.choice = ResolveChoice::kMerge, .path = item.path};
+    default:
+      return Decision{.choice = ResolveChoice::kKeep, .path = item.sides[key - '1'].path};
+  }
+}
+
+// Settles items one by one, and reports each. A refusal concerns only its item.
+class ItemResolver {
+ public:
+  explicit ItemResolver(ResolveFlags flags) : flags_(std::move(flags)) {}
+
+  void Apply(const ConflictItem& item, const Decision& decision) {
+    if (const std::string reason = WhyNotFor(item, decision.choice); !reason.empty()) {
+      Leave(item.path, reason);
+      return;
+    }
+    const Result<std::vector<std::string>> removed = Settle(decision);
+    if (!removed.ok()) {
+      Leave(item.path, removed.status().message());
+      return;
+    }
+    const ChoiceWords words = WordsFor(decision.choice);
+    resolved_.push_back({{"path", item.path}, {"action", words.action}, {"removed", *removed}});
+    if (!flags_.json && (decision.choice != ResolveChoice::kGit || flags_.dry_run)) {
+      PrintLine(std::string(words.done) + " " + ShellWord(item.path));
+      for (const std::string& copy : *removed) {
+        PrintLine("removed " + ShellWord(copy));
+      }
+    }
+  }
+
+  void AskAndApply(const std::vector<ConflictItem>& items) {
+    bool has_quit = false;
+    for (const ConflictItem& item : items) {
+      const std::vector<std::string> shown = StampsOf(item);
+      const std::optional<Decision> decision = has_quit ? std::nullopt : AskAbout(item);
+      has_quit = !decision.has_value();
+      if (has_quit || decision->choice == ResolveChoice::kNone) {
+        Leave(item.path, "skipped");
+      } else if (StampsOf(item) != shown) {
+        Leave(item.path, "it has changed since it was shown; run the command again");
+      } else {
+        Apply(item, *decision);
+      }
+    }
+  }
+
+  void Leave(const std::string& path, const std::string& reason) {
+    left_.emplace_back(path, reason);
+  }
+
+  // Prints what is left, and returns the exit code.
+  int Finish() const {
+    nlohmann::json left = nlohmann::json::array();
+    for (const auto& [path, reason] : left_) {
+      left.push_back({{"path", path}, {"reason", reason}});
+      if (!flags_.json) {
+        PrintLine("NOT RESOLVED " + ShellWord(path) + ": " + reason);
+      }
+    }
+    if (flags_.json) {
+      PrintJson({{"resolved", resolved_}, {"left", left}, {"is_dry_run", flags_.dry_run}});
+    } else if (left_.empty() && resolved_.empty()) {
+      PrintLine("no conflicts");
+    } else {
+      PrintLine(std::to_string(resolved_.size()) + " resolved, " + std::to_string(left_.size()) +
+                " left." + (flags_.dry_run ? " This was a dry run; nothing has changed." : ""));
+    }
+    return left_.empty() && !has_markers_ ? kExitOk : kExitProblems;
+  }
+
+ private:
+  // Returns the copies that it has removed.
+  Result<std::vector<std::string>> Settle(const Decision& decision) {
+    if (decision.choice == ResolveChoice::kGit) {
+      KVFS_ASSIGN_OR_RETURN(const std::string directory, FindGitDirectory(decision.path));
+      KVFS_ASSIGN_OR_RETURN(const GitRepair repair, RepairRepository(directory, flags_.dry_run));
+      if (!flags_.json && !flags_.dry_run) {
+        PrintRepair(decision.path, repair);
+      }
+      return repair.removed;
+    }
+    if (decision.choice == ResolveChoice::kNewest || decision.choice == ResolveChoice::kKeepBoth) {
+      const auto action = decision.choice == ResolveChoice::kNewest
+                              ? admin::ConflictsRequest::NEWEST
+                              : admin::ConflictsRequest::KEEP_BOTH;
+      KVFS_ASSIGN_OR_RETURN(const Settlement settled,
+                            SettleConflicts(decision.path, action, {.is_dry_run = flags_.dry_run}));
+      return settled.removed;
+    }
+    MergeFlags how = flags_.merge;
+    how.is_dry_run = flags_.dry_run;
+    how.keeps_path = decision.choice == ResolveChoice::kKeep;
+    if (flags_.choice == ResolveChoice::kNone && !how.keeps_path) {
+      how.command = kLineMergeCommand;
+    }
+    KVFS_ASSIGN_OR_RETURN(const Merged merged, MergeVersions(decision.path, how));
+    if (!merged.refusal.empty()) {
+      return Status::InvalidArgument(merged.refusal);
+    }
+    if (merged.has_markers) {
+      has_markers_ = true;
+      PrintError("kvfs resolve", merged.path + ": edit the lines between <<<<<<< and >>>>>>>");
+    }
+    return merged.removed;
+  }
+
+  const ResolveFlags flags_;
+  nlohmann::json resolved_ = nlohmann::json::array();
+  std::vector<std::pair<std::string, std::string>> left_;
+  bool has_markers_ = false;
+};
+
+// `--git` cannot read reftables, so their conflicts are settled file by file.
+std::vector<ConflictItem> ItemsOnMount(admin::ConflictsResponse all, const std::string& mountpoint) {
+  for (admin::Conflict& conflict : *all.mutable_conflicts()) {
+    std::error_code unreadable;
+    if (!conflict.repository().empty() &&
+        std::filesystem::exists(mountpoint + conflict.repository() + "/reftable", unreadable)) {
+      conflict.clear_repository();
+    }
+  }
+  return ConflictItemsOf(all, mountpoint);
+}
+
+void PrintItems(const std::vector<ConflictItem>& items) {
+  std::string text;
+  for (const ConflictItem& item : items) {
+    text += ConflictItemText(item);
+  }
+  PrintText(items.empty() ? "no conflicts\n" : text);
+}
+
+bool HasSideAt(const ConflictItem& item, const std::string& path) {
+  return std::ranges::contains(item.sides, path, &ConflictSide::path);
+}
+
+}  // namespace
+
+Result<int> ConflictItemsCommand(const std::string& path, uint32_t limit, bool json) {
+  KVFS_ASSIGN_OR_RETURN(const MountedPath place,
+                        path.empty() ? LocateMount("") : LocatePath(path, /*follows_link=*/false));
+  KVFS_ASSIGN_OR_RETURN(const admin::ConflictsResponse all, OpenConflictsAt(place));
+  std::vector<ConflictItem> items = ItemsOnMount(all, place.mountpoint);
+  const bool has_more = items.size() > limit || all.conflicts_size() >= kMaxListedConflicts;
+  items.resize(std::min<size_t>(items.size(), limit));
+  if (json) {
+    nlohmann::json out = ToJson(all);
+    out["has_more"] = has_more;
+    out["items"] = nlohmann::json::array();
+    for (const ConflictItem& item : items) {
+      out["items"].push_back(ConflictItemJson(item));
+    }
+    PrintJson(out);
+    return kExitOk;
+  }
+  PrintItems(items);
+  if (has_more) {
+    PrintLine("There may be more.");
+  }
+  if (!items.empty()) {
+    PrintLine("To settle them one by one: kvfs resolve " + ShellWord(place.path));
+  }
+  AdminFlags mounted;
+  mounted.store = place.data_directory;
+  KVFS_RETURN_IF_ERROR(PrintSides(all, mounted, place.mountpoint));
+  return kExitOk;
+}
+
+Result<int> ResolveCommand(const ResolveFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, /*follows_link=*/false));
+  if (flags.choice == ResolveChoice::kDiff) {
+    return DiffCommand(place.path);
+  }
+  if (flags.merge.prints) {
+    return MergeCommand({}, place.path, flags.merge);
+  }
+  KVFS_ASSIGN_OR_RETURN(const admin::ConflictsResponse all, OpenConflictsAt(place));
+  std::vector<ConflictItem> items = ItemsOnMount(all, place.mountpoint);
+  if (flags.choice == ResolveChoice::kGit && FindGitDirectory(place.path).ok()) {
+    // It may be a linked worktree, or have copies that no list has.
+    items.assign(1, {.path = place.path, .type = ConflictItem::Type::kRepository});
+  }
+  if (flags.choice == ResolveChoice::kKeep) {
+    std::erase_if(items, [&](const ConflictItem& item) { return !HasSideAt(item, place.path); });
+    if (items.empty()) {
+      return Status::InvalidArgument("--keep needs the version to keep, and " + place.path +
+                                     " is none; `kvfs conflicts` lists them");
+    }
+    items.resize(1);
+  }
+  ItemResolver resolver(flags);
+  if (flags.choice != ResolveChoice::kNone) {
+    for (const ConflictItem& item : items) {
+      resolver.Apply(item, {.choice = flags.choice,
+                            .path = HasSideAt(item, place.path) ? place.path : item.path});
+    }
+  } else if (flags.json) {
+    for (const ConflictItem& item : items) {
+      resolver.Leave(item.path, "no choice was given");
+    }
+  } else if (CanAsk()) {
+    resolver.AskAndApply(items);
+  } else {
+    PrintItems(items);
+    return items.empty() ? kExitOk : kExitProblems;
+  }
+  if (all.conflicts_size() >= kMaxListedConflicts) {
+    resolver.Leave(place.path, "there may be more conflicts; run the command again");
+  }
+  // The common ancestors of copies that were deleted by hand still take space.
+  if (flags.choice == ResolveChoice::kKeepBoth && items.empty() && !flags.dry_run) {
+    KVFS_RETURN_IF_ERROR(
+        SettleConflicts(place.path, admin::ConflictsRequest::KEEP_BOTH, {.descends = true}).status());
+  }
+  return resolver.Finish();
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,28 @@
+// `kvfs conflicts` and `kvfs resolve`. Each returns its exit code.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "kvcore/base/status.h"
+#include "tools/admin/commands/files/merge_command.h"
+
+namespace kvfs::tools {
+
+enum class ResolveChoice : uint8_t { kNone, kNewest, kKeepBoth, kKeep, kGit, kMerge, kDiff };
+
+struct ResolveFlags {
+  std::string path{};
+  ResolveChoice choice = ResolveChoice::kNone;
+  MergeFlags merge{};
+  bool dry_run = false;
+  bool json = false;
+};
+
+// Lists up to `limit` items at or below `path`, which is empty for the default mount.
+Result<int> ConflictItemsCommand(const std::string& path, uint32_t limit, bool json);
+
+// Applies the choice to each item at or below the path that it fits, and lists the others.
+Result<int> ResolveCommand(const ResolveFlags& flags);
+
+}  // namespace kvfs::tools
