@@ -30,7 +30,8 @@ frees nothing. A deleted file moves to the history first.)";
 UpkeepCommands::UpkeepCommands(CLI::App* app) {
   flags_.cluster = kDefaultCluster;
   AddConflicts(app);
-  CLI::App* const space = app->add_subcommand("space", "Show what takes the disk, and what frees it");
+  CLI::App* const space =
+      app->add_subcommand("space", "Show what takes the disk, and what frees it");
   space->add_option("MOUNTPOINT", path_,
                     "Any path on the mount (default: the current kvfs mount, or else all)");
   space->add_flag("--json", flags_.json, kUpkeepJsonHelp);
@@ -44,8 +45,8 @@ UpkeepCommands::UpkeepCommands(CLI::App* app) {
 void UpkeepCommands::AddConflicts(CLI::App* app) {
   CLI::App* const conflicts =
       app->add_subcommand("conflicts", "List the files that two machines changed at once");
-  conflicts->add_option("PATH", path_,
-                        "Only those at and below it (default: the current kvfs mount, or else all)");
+  conflicts->add_option(
+      "PATH", path_, "Only those at and below it (default: the current kvfs mount, or else all)");
   conflicts->add_option("--limit", limit_, "List the oldest N (default: 1000)")
       ->check(CLI::Range(1, 1000).description(""))
       ->type_name("N");

@@ -247,8 +247,8 @@ Task<Errno> LocalHistory::UndoBelow(history::RewindRequest request,
   }
   // `rm -r` may have deleted local files for a long time before it reached a shared one.
   const Credentials reader{.uid = kLocalReader};
-  KVFS_CO_ASSIGN_OR_RETURN(const auto own,
-                           co_await shadows_->vfs()->history()->Changes("/", reader, kMaxGroups, 0));
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const auto own, co_await shadows_->vfs()->history()->Changes("/", reader, kMaxGroups, 0));
   int64_t first = group->wall_first();
   for (const pb::ChangeGroup& local : own.groups()) {
     if (local.wall_last() + moments::kGroupPauseMicros > group->wall_first()) {

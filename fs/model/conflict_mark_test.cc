@@ -8,7 +8,8 @@ namespace {
 TEST(ConflictMark, HasTheMachineOrElseAnId) {
   VersionStamp stamp;
   stamp.dot.epoch = 0xabc;
-  EXPECT_EQ(ConflictName("a.txt", stamp, 1, 255), "a.conflict-00000abc-19700101T000000Z-00000001.txt");
+  EXPECT_EQ(ConflictName("a.txt", stamp, 1, 255),
+            "a.conflict-00000abc-19700101T000000Z-00000001.txt");
   EXPECT_EQ(ConflictName("a.txt", stamp, 1, 255, "my-pc.lan/ $"),
             "a.conflict-my-pc_lan___-19700101T000000Z-00000001.txt");
 }

@@ -5,7 +5,7 @@
 
 namespace kvfs::fs {
 
-inline constexpr ByteView kTrashName = ".trash";  // in the root
+inline constexpr ByteView kTrashName = ".trash";          // in the root
 inline constexpr ByteView kSnapshotsName = ".snapshots";  // the same
 // `kvfs import` writes a file under this prefix, and then renames it.
 inline constexpr ByteView kImportPrefix = ".kvfs-import-";

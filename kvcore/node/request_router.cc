@@ -107,7 +107,7 @@ Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Byt
     return DropChunk(std::move(body), realm);
   }
   if (replication::StorageService::Serves(method)) {
-    return services_.storage->Handle(method, std::move(body), realm);
+    return services_.storage->Handle(method, std::move(body), realm, from);
   }
   if (antientropy::Service::Serves(method)) {
     return Ready(services_.anti_entropy->Handle(method, body));

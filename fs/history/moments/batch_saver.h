@@ -12,7 +12,7 @@ namespace kvfs::fs::moments {
 // The items that have changed since the latest moment, by subject. Each has a row with its tag, so
 // further changes need neither a read nor a row.
 struct ChangedItem {
-  int64_t at = 0;  // of the last change
+  int64_t at = 0;       // of the last change
   uint64_t author = 0;  // the same
   bool was_absent = false;
 };

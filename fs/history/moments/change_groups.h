@@ -18,8 +18,8 @@ struct ChangeTime {
 };
 
 // Returns the indexes of each group's changes in order, and the newest group first. `changes` are
-// ordered by tag and begin. `marks` are the ascending tags of the moments at which a rewind began or
-// ended here; this machine's groups end there, so that an undo is a group of its own.
+// ordered by tag and begin. `marks` are the ascending tags of the moments at which a rewind began
+// or ended here; this machine's groups end there, so that an undo is a group of its own.
 std::vector<std::vector<size_t>> GroupChanges(std::span<const ChangeTime> changes,
                                               std::span<const int64_t> marks);
 

@@ -8,7 +8,9 @@
 namespace kvfs::fs::moments {
 namespace {
 
-Place PlaceOfLink(const pb::Link& link) { return {.directory = link.parent(), .name = link.name()}; }
+Place PlaceOfLink(const pb::Link& link) {
+  return {.directory = link.parent(), .name = link.name()};
+}
 
 class ChangeScanner {
  public:

@@ -30,8 +30,8 @@ struct Change {
   std::optional<size_t> source{};  // the index of the change that has moved an inode to this name
 };
 
-// Returns the changes that follow the first of `moments`, ordered by tag and begin. Their ends equal
-// their begins.
+// Returns the changes that follow the first of `moments`, ordered by tag and begin. Their ends
+// equal their begins.
 Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Moment> moments);
 
 // Returns what the name led to after the change, if anything.

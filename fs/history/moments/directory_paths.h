@@ -14,8 +14,8 @@ namespace kvfs::fs::moments {
 
 struct DirectoryPath {
   Bytes path{};  // empty for the root
-  // The topmost git directory or database directory at or above it, or 0. The files of that are sound
-  // only together.
+  // The topmost git directory or database directory at or above it, or 0. The files of that are
+  // sound only together.
   Ino unit = 0;
 };
 
@@ -24,7 +24,8 @@ class DirectoryPaths {
   DirectoryPaths(const Rows* rows, Credentials reader) : rows_(rows), reader_(reader) {}
 
   // Returns the path at `tag`; a directory that did not exist then has its name at `later_tag`.
-  // Returns null if it existed at neither, is in the trash or a snapshot, or is closed to the reader.
+  // Returns null if it existed at neither, is in the trash or a snapshot, or is closed to the
+  // reader.
   Result<const DirectoryPath*> Find(Ino directory, int64_t tag, int64_t later_tag);
 
  private:

@@ -142,7 +142,8 @@ bool MomentLog::IsDue(int64_t at, bool merges, const BatchSaver& saver) const {
   if (at - moments_.rbegin()->first >= kBusyMicros) {
     return true;
   }
-  // Otherwise one row would stand for the changes of two machines, and an undo would take back both.
+  // Otherwise one row would stand for the changes of two machines, and an undo would take back
+  // both.
   if (saver.ReplacesOthersValue()) {
     return true;
   }

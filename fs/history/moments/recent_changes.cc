@@ -155,7 +155,8 @@ Status RecentChanges::Describe(const Group& group, pb::ChangeGroup* described) {
   described->set_wall_first(first);
   described->set_wall_last(last);
   Places seen;
-  std::vector<std::pair<size_t, size_t>> listed;  // the length of its directory's path, and an index
+  std::vector<std::pair<size_t, size_t>>
+      listed;  // the length of its directory's path, and an index
   for (const size_t i : group) {
     const Change& change = changes_[i];
     if (seen.insert(change.place).second && (IsListed(change) || group.size() == 1)) {

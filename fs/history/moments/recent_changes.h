@@ -45,7 +45,8 @@ class RecentChanges {
   Group wanted_;                 // those at and below the path, with both ends of each move
 };
 
-// Adds the paths whose earlier versions are largest to the reply's versions, with their sum as size.
+// Adds the paths whose earlier versions are largest to the reply's versions, with their sum as
+// size.
 Status ListLargestVersions(const Rows& rows, const pb::MomentRequest::List& request,
                            pb::MomentReply* reply);
 

@@ -185,8 +185,7 @@ Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
   for (const Bytes& name : names) {
     FsResult<Slot> slot = co_await ReadSlot(past, target, name);
     if (!slot.ok() || !slot->past.has_value() || !slot->past->is_directory() ||
-        ancestors_.size() > kMaxDepth ||
-        slot->past->source.record.is_frozen()) {
+        ancestors_.size() > kMaxDepth || slot->past->source.record.is_frozen()) {
       continue;  // the walk that follows reports it
     }
     const auto moved = co_await LoadInode(parts_->client, slot->past->origin);

@@ -16,8 +16,8 @@ struct RewindStep {
   Kind kind = Kind::kUnchanged;
   Bytes path;
   const PastFile* version = nullptr;  // if it is restored
-  // As of PastTree. EEXIST: another file is in the way of a copy. EALREADY: an undo leaves it, because
-  // it has other changes too.
+  // As of PastTree. EEXIST: another file is in the way of a copy. EALREADY: an undo leaves it,
+  // because it has other changes too.
   Errno error{};
   const LoadedInode* displaced = nullptr;  // if it is replaced or removed
   Ino directory = 0;                       // in which that was

@@ -16,7 +16,8 @@ class Selection {
   bool IsContested(const Bytes& path) const { return contested_.contains(path); }
   bool WasMoved(const Bytes& path) const { return moved_.contains(path); }
 
-  // Returns the names in a directory that are selected, or lead to a path that is. The root is empty.
+  // Returns the names in a directory that are selected, or lead to a path that is. The root is
+  // empty.
   std::set<Bytes> NamesIn(const Bytes& directory) const;
   // The same for the paths from which a directory was moved away.
   std::set<Bytes> MovedNamesIn(const Bytes& directory) const;

@@ -1,5 +1,5 @@
-// TransferMeter: counts the data chunks that the journal exchanges with each peer, and remembers the
-// latest, so that `status` can name the file in transit. Thread-safe.
+// TransferMeter: counts the data chunks that the journal exchanges with each peer, and remembers
+// the latest, so that `status` can name the file in transit. Thread-safe.
 #pragma once
 
 #include <cstdint>

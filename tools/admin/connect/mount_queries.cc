@@ -42,7 +42,8 @@ void NameFilesInTransit(const AskDaemon& ask, admin::JournalStatus* journal) {
   const admin::JournalStatus named = answer.ok() ? answer->journal() : admin::JournalStatus();
   for (admin::JournalPeer& peer : *journal->mutable_peers()) {
     peer.clear_transfer();
-    const auto found = std::ranges::find(named.peers(), peer.node_id(), &admin::JournalPeer::node_id);
+    const auto found =
+        std::ranges::find(named.peers(), peer.node_id(), &admin::JournalPeer::node_id);
     if (found != named.peers().end() && found->has_transfer()) {
       *peer.mutable_transfer() = found->transfer();
     }

@@ -178,7 +178,8 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
                machine.peer.name() + " has lacked changes for " + RoughDuration(away) +
                    ", which holds back space.",
                "If it is gone for good, run `kvfs remove " +
-                   (node.name().empty() ? number : ShellWord(node.name())) + " " + ShellWord(overview->mountpoint) + "`.",
+                   (node.name().empty() ? number : ShellWord(node.name())) + " " +
+                   ShellWord(overview->mountpoint) + "`.",
                overview)
         ->set_is_note(true);
   }

@@ -84,8 +84,10 @@ Result<admin::HistoryGroup> ParseGroupId(const std::string& id) {
 nlohmann::json GroupJson(const admin::HistoryGroup& group, const std::string& mountpoint) {
   nlohmann::json changes = nlohmann::json::array();
   for (const admin::HistoryItem& item : group.changes()) {
-    nlohmann::json& change = changes.emplace_back(nlohmann::json{
-        {"path", mountpoint + item.path()}, {"change", item.what()}, {"type", TypeOfMode(item.mode())}});
+    nlohmann::json& change =
+        changes.emplace_back(nlohmann::json{{"path", mountpoint + item.path()},
+                                            {"change", item.what()},
+                                            {"type", TypeOfMode(item.mode())}});
     if (!item.to().empty()) {
       change["to"] = mountpoint + item.to();
     }
@@ -116,7 +118,8 @@ std::string UndoneText(const admin::HistoryResponse& undo, const std::string& mo
                        bool was_shown) {
   std::string text;
   if (!was_shown) {
-    text = "Undoing " + GroupHeading(undo.groups(0)) + StepLines(undo, mountpoint, /*is_plan=*/false);
+    text =
+        "Undoing " + GroupHeading(undo.groups(0)) + StepLines(undo, mountpoint, /*is_plan=*/false);
   }
   return text + KeptLines(undo, mountpoint) + std::to_string(undo.restored()) + " restored, " +
          std::to_string(undo.removed()) + " removed" +

@@ -14,9 +14,11 @@ SpaceShares DivideSpace(const SpaceMeasures& measures) {
   shares.other = std::min(measures.overhead, measures.total - shares.local);
   uint64_t left = measures.total - shares.local - shares.other;
   const uint64_t counted = measures.files + measures.history + measures.cache + measures.waiting;
-  const double scale = counted > left ? static_cast<double>(left) / static_cast<double>(counted) : 1;
+  const double scale =
+      counted > left ? static_cast<double>(left) / static_cast<double>(counted) : 1;
   const auto take = [&](uint64_t count) {
-    const uint64_t share = std::min(left, static_cast<uint64_t>(static_cast<double>(count) * scale));
+    const uint64_t share =
+        std::min(left, static_cast<uint64_t>(static_cast<double>(count) * scale));
     left -= share;
     return share;
   };
@@ -50,8 +52,10 @@ nlohmann::json ToJson(const Space& space) {
     for (const SpaceUser& user : part.largest) {
       largest.push_back({{"name", user.name}, {"bytes", user.bytes}, {"command", user.command}});
     }
-    parts.push_back(
-        {{"name", part.name}, {"bytes", part.bytes}, {"command", part.command}, {"largest", largest}});
+    parts.push_back({{"name", part.name},
+                     {"bytes", part.bytes},
+                     {"command", part.command},
+                     {"largest", largest}});
   }
   return {{"mountpoint", space.mountpoint},
           {"data_directory", space.data_directory},

@@ -13,10 +13,11 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
   const auto is_one_of = [word](std::initializer_list<std::string_view> commands) {
     return std::ranges::contains(commands, word);
   };
-  if (is_one_of({"adopt",   "cache",  "clone",   "disable", "enable",   "events",   "evict",
-                 "history", "import", "invite",  "local",   "machines", "missing",  "mount",
-                 "pause",   "pin",    "rebuild", "resume",  "rewind",   "snapshot", "sync",
-                 "tokens",  "tunnel", "ui",      "umount",  "unpin",   "resolve",  "space",    "undo"})) {
+  if (is_one_of({"adopt",   "cache",    "clone",   "disable", "enable",  "events",
+                 "evict",   "history",  "import",  "invite",  "local",   "machines",
+                 "missing", "mount",    "pause",   "pin",     "rebuild", "resume",
+                 "rewind",  "snapshot", "sync",    "tokens",  "tunnel",  "ui",
+                 "umount",  "unpin",    "resolve", "space",   "undo"})) {
     return "kvfs";
   }
   if (is_one_of({"abort",          "apply",   "backup",  "backups",    "bench",     "checkpoint",

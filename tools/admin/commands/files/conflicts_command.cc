@@ -169,7 +169,8 @@ Result<int> ConflictsCommand(const AdminFlags& flags, const std::string& path,
     KVFS_ASSIGN_OR_RETURN(const std::string canonical, CanonicalPath(path));
     KVFS_RETURN_IF_ERROR(StoreOfFile(canonical).status());
   }
-  KVFS_ASSIGN_OR_RETURN(const Settlement settled, SettleConflicts(path, action, {.descends = true}));
+  KVFS_ASSIGN_OR_RETURN(const Settlement settled,
+                        SettleConflicts(path, action, {.descends = true}));
   const auto& [before, removed] = settled;
   if (action == admin::ConflictsRequest::LIST) {
     return Print(flags, before);

@@ -157,7 +157,8 @@ Result<admin::HistoryResponse> AskToRestore(const ops::AdminRequest& request,
   return HistoryOf(AskLong(restore), place);
 }
 
-// Shows the plan and asks. Confines the request to that plan, whatever changes while the user reads.
+// Shows the plan and asks. Confines the request to that plan, whatever changes while the user
+// reads.
 Status ConfirmUndo(const MountedPath& place, ops::AdminRequest* request) {
   ops::AdminRequest trial = *request;
   trial.mutable_history()->set_is_dry_run(true);

@@ -236,7 +236,8 @@ class ItemResolver {
 };
 
 // `--git` cannot read reftables, so their conflicts are settled file by file.
-std::vector<ConflictItem> ItemsOnMount(admin::ConflictsResponse all, const std::string& mountpoint) {
+std::vector<ConflictItem> ItemsOnMount(admin::ConflictsResponse all,
+                                       const std::string& mountpoint) {
   for (admin::Conflict& conflict : *all.mutable_conflicts()) {
     std::error_code unreadable;
     if (!conflict.repository().empty() &&
@@ -335,7 +336,8 @@ Result<int> ResolveCommand(const ResolveFlags& flags) {
   // The common ancestors of copies that were deleted by hand still take space.
   if (flags.choice == ResolveChoice::kKeepBoth && items.empty() && !flags.dry_run) {
     KVFS_RETURN_IF_ERROR(
-        SettleConflicts(place.path, admin::ConflictsRequest::KEEP_BOTH, {.descends = true}).status());
+        SettleConflicts(place.path, admin::ConflictsRequest::KEEP_BOTH, {.descends = true})
+            .status());
   }
   return resolver.Finish();
 }
