@@ -46,9 +46,9 @@ online, and then one for each change. It runs until it is interrupted or the
 filesystem is unmounted, and costs nothing while the mount is idle.)";
 
 constexpr char kUiFooter[] =
-    R"(The page shows machines, transfers, conflicts, recent changes and pins. The
-command prints its address, and serves it until Ctrl-C. Only your user on this
-machine can open it.)";
+    R"(The page shows all of your folders, beginning with MOUNTPOINT. The command
+prints its address, and serves it until Ctrl-C. The address holds a secret
+that gives access to your files, so treat it like a password.)";
 
 }  // namespace
 

@@ -5,7 +5,7 @@
 
 #include "tools/admin/commands/cluster/remove_command.h"
 #include "tools/command_actions.h"
-#include "tools/observe/ui_command.h"
+#include "tools/page/ui_command.h"
 
 namespace kvfs::tools {
 

@@ -135,6 +135,35 @@ Task<FsResult<LocalHistory::History::Piece>> LocalHistory::Read(history::RewindR
   co_return Errno(ENOENT);
 }
 
+Task<Errno> LocalHistory::Browse(history::RewindRequest request, const history::NameRange* range,
+                                 history::PastEntries* entries) {
+  const Bytes shown = WithoutEndSlash(request.path);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf(shown));
+  Errno found = ENOENT;
+  if (mappings.empty()) {
+    co_return found;
+  }
+  History* const local = shadows_->vfs()->history();
+  KVFS_CO_ASSIGN_OR_RETURN(const auto setting, co_await local->Reach());
+  if (!setting.has_value() || request.at < setting->since()) {
+    co_return found;
+  }
+  request.reader = {.uid = kLocalReader};
+  for (const Mapping& mapping : mappings) {
+    if (mapping.shown != shown) {
+      continue;  // the shadow of a directory further down
+    }
+    request.path = mapping.stored;
+    const Errno listed = co_await local->Browse(request, range, entries);
+    if (listed.ok()) {
+      found = Errno();
+    } else if (listed != Errno(ENOENT)) {
+      co_return listed;
+    }
+  }
+  co_return found;
+}
+
 // Without the store's lock, because the kernel may wait for that while it is told of the names.
 Task<Errno> LocalHistory::Run(history::RewindRequest request, Ino directory, Bytes shown,
                               History::Rewound* outcome) {

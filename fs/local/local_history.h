@@ -30,6 +30,8 @@ class LocalHistory {
   Task<Errno> List(Bytes path, size_t limit, History::Listing* listing);
   Task<FsResult<uint64_t>> Purge(Bytes path);
   Task<FsResult<History::Piece>> Read(history::RewindRequest request, uint64_t offset);
+  Task<Errno> Browse(history::RewindRequest request, const history::NameRange* range,
+                     history::PastEntries* entries);
   // Rewinds a path that is or was local, in place.
   Task<Errno> Rewind(const history::RewindRequest* request, History::Rewound* outcome);
   // Follows the rewind of a shared directory. Brings back the local names below it, and earlier

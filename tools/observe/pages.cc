@@ -74,10 +74,6 @@ HttpServer::Page ProbePage(Probe probe) {
 
 }  // namespace
 
-HttpAnswer HtmlAnswer(const char* page) {
-  return {.type = "text/html; charset=utf-8", .body = page};
-}
-
 HttpServer::Page JsonPage(std::function<Result<nlohmann::json>()> make) {
   return Caching([make = std::move(make)] {
     const Result<nlohmann::json> value = make();
@@ -87,7 +83,7 @@ HttpServer::Page JsonPage(std::function<Result<nlohmann::json>()> make) {
 
 HttpServer::Pages ClusterPages(const AskDaemon& ask, bool has_ring, bool has_conflicts) {
   HttpServer::Pages pages;
-  pages["/"] = [] { return HtmlAnswer(kWebPage); };
+  pages["/"] = [] { return HttpAnswer{.type = "text/html; charset=utf-8", .body = kWebPage}; };
   pages["/metrics"] = Caching([ask] {
     ops::AdminRequest request;
     request.mutable_metrics();

@@ -11,7 +11,6 @@
 
 namespace kvfs::tools {
 
-HttpAnswer HtmlAnswer(const char* page);
 // Returns a page that calls `make` at most once a second.
 HttpServer::Page JsonPage(std::function<Result<nlohmann::json>()> make);
 // Returns the page with the ring, and what that loads.

@@ -4,7 +4,5 @@
 namespace kvfs::tools {
 
 extern const char kWebPage[];
-// The page of `kvfs ui`: home_page.html.
-extern const char kHomePage[];
 
 }  // namespace kvfs::tools

@@ -340,6 +340,13 @@ Task<FsResult<History::OpenPast>> History::Open(const RewindRequest* request, bo
   co_return open;
 }
 
+Task<Errno> History::Browse(RewindRequest request, const NameRange* range, PastEntries* entries) {
+  request.to = request.path;  // like a copy, a listing need not know what has changed since
+  KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(&request, /*protects=*/false));
+  PastTree tree(open.past, request.reader);
+  co_return co_await ListPastDirectory(&tree, request.path, range, entries);
+}
+
 Task<FsResult<History::Piece>> History::Read(const RewindRequest* request, uint64_t offset) {
   constexpr uint64_t kPieceBytes = 4U << 20;
   KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(request, /*protects=*/false));

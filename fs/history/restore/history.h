@@ -6,6 +6,7 @@
 #include <vector>
 #include "fs/history/restore/databases_in_use.h"
 #include "fs/history/restore/moment_client.h"
+#include "fs/history/restore/past_directory.h"
 #include "fs/history/restore/retention.h"
 
 namespace kvfs::fs::history {
@@ -63,6 +64,8 @@ class History {
   // Fails like PastTree, with ENOENT, or with EINVAL if the path was no regular file.
   // It goes by the request's path, time, node and reader.
   Task<FsResult<Piece>> Read(const RewindRequest* request, uint64_t offset);
+  // Adds to `entries` as ListPastDirectory() does. It goes by the same parts of the request.
+  Task<Errno> Browse(RewindRequest request, const NameRange* range, PastEntries* entries);
 
   struct Rewound {
     int64_t began = 0;  // the time to which a rewind of `undo_path` undoes this one

@@ -1,6 +1,9 @@
 #include "tools/admin/render/print.h"
 
+#include <cstdlib>
 #include <utility>
+
+#include "tools/admin/render/latin1_json.h"
 
 namespace kvfs::tools {
 namespace {
@@ -19,6 +22,10 @@ void PrintJson(const nlohmann::json& value) {
     return;
   }
   using nlohmann::json;
+  if (std::getenv(kLatin1JsonVariable) != nullptr) {
+    std::puts(Latin1Json(value).c_str());
+    return;
+  }
   std::printf("%s\n", value.dump(2, ' ', false, json::error_handler_t::replace).c_str());
 }
 

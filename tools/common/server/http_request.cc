@@ -1,6 +1,7 @@
 #include "tools/common/server/http_request.h"
 
 #include <algorithm>
+#include <format>
 
 namespace kvfs::tools {
 namespace {
@@ -38,6 +39,8 @@ const char* WordsOf(int status) {
   switch (status) {
     case 200:
       return "OK";
+    case 303:
+      return "See Other";
     case 403:
       return "Forbidden";
     case 404:
@@ -60,7 +63,7 @@ bool HasWholeHead(std::string_view bytes) {
          bytes.find("\n\n") != std::string_view::npos;
 }
 
-int ParseHttpRequest(std::string_view head, HttpRequest* request) {
+int ParseHttpRequest(std::string_view head, HttpRequest* request, bool allows_post) {
   if (!HasWholeHead(head)) {
     return head.size() >= kMaxHttpRequestBytes ? 431 : 400;
   }
@@ -76,41 +79,56 @@ int ParseHttpRequest(std::string_view head, HttpRequest* request) {
   if (!target.starts_with('/') || !IsPrintable(target)) {
     return 400;
   }
-  if (method != "GET" && method != "HEAD") {
+  request->is_post = allows_post && method == "POST";
+  if (method != "GET" && method != "HEAD" && !request->is_post) {
     return 405;
   }
   request->is_head = method == "HEAD";
   request->path = target.substr(0, std::min(target.find('?'), target.size()));
+  request->query = target.substr(std::min(request->path.size() + 1, target.size()));
   request->host.clear();
+  request->authority.clear();
+  request->origin.clear();
   for (std::string_view header = TakeLine(&head); !header.empty(); header = TakeLine(&head)) {
     const size_t colon = header.find(':');
     if (colon == std::string_view::npos) {
       return 400;
     }
-    if (!SameLetters(header.substr(0, colon), "host")) {
-      continue;
-    }
     std::string_view value = header.substr(colon + 1);
     value.remove_prefix(std::min(value.find_first_not_of(" \t"), value.size()));
     value = value.substr(0, std::min(value.find_last_not_of(" \t") + 1, value.size()));
+    if (SameLetters(header.substr(0, colon), "origin")) {
+      request->origin += value;  // two of them match no origin
+    }
+    if (!SameLetters(header.substr(0, colon), "host")) {
+      continue;
+    }
     if (!request->host.empty() || !IsPrintable(value)) {
       return 400;
     }
     request->host = WithoutPort(value);
+    request->authority = value;
   }
   return 200;
 }
 
 std::string HttpText(const HttpAnswer& answer, bool is_head) {
+  const std::string framing = answer.more ? "Transfer-Encoding: chunked"
+                                          : "Content-Length: " + std::to_string(answer.body.size());
   std::string text = "HTTP/1.1 " + std::to_string(answer.status) + " " + WordsOf(answer.status) +
-                     "\r\nContent-Type: " + answer.type +
-                     "\r\nContent-Length: " + std::to_string(answer.body.size()) +
+                     "\r\nContent-Type: " + answer.type + "\r\n" + framing +
                      "\r\nConnection: close\r\nCache-Control: no-store\r\n"
                      "X-Content-Type-Options: nosniff\r\n"
-                     "Content-Security-Policy: default-src 'none'; style-src 'unsafe-inline'; "
-                     "script-src 'unsafe-inline'; img-src data:; connect-src 'self'; "
-                     "frame-ancestors 'none'\r\n\r\n";
-  return is_head ? text : text + answer.body;
+                     "Content-Security-Policy: " +
+                     answer.policy + "\r\n" + answer.headers + "\r\n";
+  if (is_head || answer.body.empty()) {
+    return text;
+  }
+  return text + (answer.more ? HttpChunk(answer.body) : answer.body);
+}
+
+std::string HttpChunk(std::string_view piece) {
+  return std::format("{:x}\r\n{}\r\n", piece.size(), piece);
 }
 
 bool IsLoopbackHost(std::string_view host) {

@@ -105,17 +105,18 @@ std::string ReceiveHead(int fd) {
   return head;
 }
 
-void SendAll(int fd, std::string_view text) {
+bool SendAll(int fd, std::string_view text) {
   while (!text.empty()) {
     const ssize_t sent = send(fd, text.data(), text.size(), MSG_NOSIGNAL);
     if (sent < 0 && errno == EINTR) {
       continue;
     }
     if (sent <= 0) {
-      return;  // it has gone, or does not read
+      return false;  // it has gone, or does not read
     }
     text.remove_prefix(static_cast<size_t>(sent));
   }
+  return true;
 }
 
 // What the peer still sends is taken and thrown away for a moment: closing before would take the
@@ -162,6 +163,18 @@ bool LimitSending(int fd) {
   return true;
 }
 
+HttpAnswer AnswerFromPages(const HttpServer::Pages& pages, const HttpRequest& request) {
+  const auto page = pages.find(request.path);
+  if (page == pages.end()) {
+    std::string there;
+    for (const auto& [path, unused] : pages) {
+      there += path + "\n";
+    }
+    return {.status = 404, .body = "Not found. Available pages:\n" + there};
+  }
+  return page->second();
+}
+
 }  // namespace
 
 Status CheckHttpAddress(const std::string& address, bool insecure) {
@@ -176,21 +189,30 @@ Status CheckHttpAddress(const std::string& address, bool insecure) {
 }
 
 Result<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& address, bool insecure,
-                                                      Pages pages, bool is_private) {
+                                                      Pages pages) {
   KVFS_RETURN_IF_ERROR(CheckHttpAddress(address, insecure));
   KVFS_ASSIGN_OR_RETURN(const HostAndPort at, Divide(address));
   KVFS_ASSIGN_OR_RETURN(Socket listener, Listen(at));
   std::string bound = address.substr(0, address.rfind(':') + 1) + std::to_string(PortOf(listener));
-  return std::unique_ptr<HttpServer>(new HttpServer(std::move(bound), IsLoopbackHost(at.host),
-                                                    std::move(listener), std::move(pages),
-                                                    is_private));
+  return std::unique_ptr<HttpServer>(
+      new HttpServer(std::move(bound), IsLoopbackHost(at.host), std::move(listener),
+                     std::bind_front(AnswerFromPages, std::move(pages)), /*is_private=*/false));
 }
 
-HttpServer::HttpServer(std::string address, bool is_loopback, Socket listener, Pages pages,
+Result<std::unique_ptr<HttpServer>> HttpServer::StartPrivate(uint16_t port, Handler handler) {
+  KVFS_ASSIGN_OR_RETURN(Socket listener, Listen({"127.0.0.1", std::to_string(port)}));
+  std::string bound = "127.0.0.1:" + std::to_string(PortOf(listener));
+  return std::unique_ptr<HttpServer>(new HttpServer(std::move(bound), /*is_loopback=*/true,
+                                                    std::move(listener), std::move(handler),
+                                                    /*is_private=*/true));
+}
+
+HttpServer::HttpServer(std::string address, bool is_loopback, Socket listener, Handler handler,
                        bool is_private)
     : address_(std::move(address)),
       is_loopback_(is_loopback),
-      pages_(std::move(pages)),
+      is_private_(is_private),
+      handler_(std::move(handler)),
       connections_(
           std::move(listener),
           {.max_connections = kMaxHttpConnections,
@@ -200,7 +222,7 @@ HttpServer::HttpServer(std::string address, bool is_loopback, Socket listener, P
 
 HttpAnswer HttpServer::Answer(const std::string& head, bool* is_head) const {
   HttpRequest request;
-  const int status = ParseHttpRequest(head, &request);
+  const int status = ParseHttpRequest(head, &request, /*allows_post=*/is_private_);
   *is_head = request.is_head;
   if (status != 200) {
     return {.status = status, .body = "Unsupported or malformed request. Use GET or HEAD.\n"};
@@ -210,15 +232,17 @@ HttpAnswer HttpServer::Answer(const std::string& head, bool* is_head) const {
   if (is_loopback_ && !request.host.empty() && !IsLoopbackHost(request.host)) {
     return {.status = 403, .body = "The Host header must be localhost or a loopback address.\n"};
   }
-  const auto page = pages_.find(request.path);
-  if (page == pages_.end()) {
-    std::string there;
-    for (const auto& [path, unused] : pages_) {
-      there += path + "\n";
+  return handler_(request);
+}
+
+void HttpServer::SendRest(int fd, const HttpAnswer& answer) const {
+  while (!is_stopping_) {
+    // Without the last, empty chunk, the client reports the failure.
+    const Result<std::string> piece = answer.more();
+    if (!piece.ok() || !SendAll(fd, HttpChunk(*piece)) || piece->empty()) {
+      return;
     }
-    return {.status = 404, .body = "Not found. Available pages:\n" + there};
   }
-  return page->second();
 }
 
 void HttpServer::Serve(int fd) const {
@@ -226,7 +250,9 @@ void HttpServer::Serve(int fd) const {
   if (!head.empty()) {
     bool is_head = false;
     const HttpAnswer answer = Answer(head, &is_head);
-    SendAll(fd, HttpText(answer, is_head));
+    if (SendAll(fd, HttpText(answer, is_head)) && answer.more && !is_head) {
+      SendRest(fd, answer);
+    }
     DrainBriefly(fd);
   }
 }

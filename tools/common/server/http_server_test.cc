@@ -63,6 +63,32 @@ TEST(HttpServer, AnswersAndEnds) {
               StartsWith("HTTP/1.1 403 "));
 }
 
+TEST(HttpServer, OnlyAPrivateServerTakesPost) {
+  const std::string post =
+      "POST /a?b=%2F HTTP/1.1\r\nHost: localhost:1\r\nOrigin: http://other\r\n\r\n";
+  const auto server = HttpServer::StartPrivate(0, [](const HttpRequest& request) {
+    return HttpAnswer{.status = request.is_post ? 200 : 400,
+                      .body = request.query + " " + request.authority + " " + request.origin};
+  });
+  ASSERT_TRUE(server.ok());
+  EXPECT_THAT(Ask(**server, post), StartsWith("HTTP/1.1 200 "));
+  EXPECT_THAT(Ask(**server, post), testing::EndsWith("\r\nb=%2F localhost:1 http://other"));
+  EXPECT_THAT(Ask(*MakeServer(), post), StartsWith("HTTP/1.1 405 "));
+}
+
+TEST(HttpServer, AnswerThatFailsHalfwayLacksItsEnd) {
+  const auto server = HttpServer::StartPrivate(0, [](const HttpRequest& request) {
+    const Result<std::string> last =
+        request.path == "/whole" ? Result<std::string>(std::string()) : Status::IoError("gone");
+    return HttpAnswer{.body = "first piece", .more = [last] { return last; }};
+  });
+  ASSERT_TRUE(server.ok());
+  EXPECT_THAT(Ask(**server, "GET /whole HTTP/1.1\r\n\r\n"),
+              testing::EndsWith("\r\n\r\nb\r\nfirst piece\r\n0\r\n\r\n"));
+  EXPECT_THAT(Ask(**server, "GET /failing HTTP/1.1\r\n\r\n"),
+              testing::EndsWith("\r\n\r\nb\r\nfirst piece\r\n"));
+}
+
 // Whether the server closes the connection within `millis`, without having sent anything.
 bool IsClosedWithin(const Socket& peer, int millis) {
   pollfd waiting{.fd = peer.fd(), .events = POLLIN, .revents = 0};

@@ -213,13 +213,18 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
         "a cluster of servers does not record the pauses between changes; use `kvfs rewind`");
   }
   // People type whole seconds.
-  if ((action == Request::READ || action == Request::REWIND) && !parsed.before_merge &&
+  const bool reads_past =
+      action == Request::READ || action == Request::BROWSE || action == Request::REWIND;
+  if (reads_past && !parsed.before_merge &&
       request->at() / fs::history::kSecond < response->status().since() / fs::history::kSecond) {
     response->set_is_out_of_reach(true);
     co_return Status::Ok();
   }
   if (action == Request::REWIND || action == Request::UNDO) {
     co_return co_await Rewind(request, parsed, response);
+  }
+  if (action == Request::BROWSE) {
+    co_return co_await BrowseBoth(request, &parsed, response);
   }
   const fs::Errno done = co_await Query(request, &parsed, response);
   if (done == fs::Errno(ENOENT) && action != Request::READ) {
@@ -418,6 +423,36 @@ Task<fs::Errno> HistoryAdmin::UndoBoth(const Request* request, fs::history::Rewi
     co_return done;
   }
   co_return co_await parts_.local->UndoBelow(undo, &returned, &outcome->undone);
+}
+
+Task<Status> HistoryAdmin::BrowseBoth(const Request* request,
+                                      const fs::history::RewindRequest* parsed,
+                                      Response* response) const {
+  constexpr uint32_t kMaxBrowsedNames = 10'000;
+  const fs::history::NameRange range{.after = request->after_name(),
+                                     .contains = request->name_contains(),
+                                     .limit = std::min(request->limit(), kMaxBrowsedNames)};
+  fs::history::PastEntries entries;
+  fs::Errno listed = co_await parts_.history->Browse(*parsed, &range, &entries);
+  if (parts_.local != nullptr && (listed.ok() || listed == fs::Errno(ENOENT))) {
+    // Last, because a local name hides a shared one.
+    const fs::Errno local = co_await parts_.local->Browse(*parsed, &range, &entries);
+    listed = local == fs::Errno(ENOENT) ? listed : local;
+  }
+  if (listed == fs::Errno(ENOENT)) {
+    co_return Status::NotFound("there was no such directory at that time");
+  }
+  if (!listed.ok()) {
+    co_return Status(FromErrno(listed).code(), WhyNotRestored(listed));
+  }
+  for (const auto& [name, entry] : entries | std::views::take(range.limit)) {
+    admin::HistoryItem* const item = response->add_items();
+    item->set_path(name);
+    item->set_mode(entry.mode);
+    item->set_size(entry.size);
+    item->set_mtime_seconds(entry.mtime_seconds);
+  }
+  co_return Status::Ok();
 }
 
 void HistoryAdmin::Count(const RewindStep& step) {

@@ -54,6 +54,8 @@ class HistoryAdmin final : public ops::AdminHandler {
                              fs::history::History::Rewound* outcome) const;
   Task<fs::Errno> UndoBoth(const Request* request, fs::history::RewindRequest undo,
                            fs::history::History::Rewound* outcome) const;
+  Task<Status> BrowseBoth(const Request* request, const fs::history::RewindRequest* parsed,
+                          Response* response) const;
   Task<Status> CheckTargetIsShared(std::string to) const;
   Task<Status> ObeyLists(const std::vector<std::string>* copies) const;
   void Count(const fs::history::RewindStep& step);

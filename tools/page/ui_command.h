@@ -1,5 +1,5 @@
-// `kvfs ui`: serves a mount's page to its user, and opens it in a browser. The command is the
-// server, so that the daemon's own routes, which anybody on the machine can read, gain nothing.
+// `kvfs ui`: serves the page of a user's folders, and opens it in a browser. The command is the
+// server, so the page costs nothing while it is closed, and the daemons' routes stay read-only.
 #pragma once
 
 #include <cstdint>
