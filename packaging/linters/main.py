@@ -1,4 +1,4 @@
-"""Run clang-format, clang-tidy, flake8, mypy and shellcheck on the new files of kvfs.
+"""Run clang-format, clang-tidy, flake8, mypy, shellcheck and ESLint on the new files of kvfs.
 
 A file is new unless packaging/linters/old_files.txt lists it. mypy leaves out tests. Findings are
 printed as FILE:LINE: followed by the message. The exit status is 1 if there are any.
@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import eslint
 import sources
 import tidy
 
@@ -54,6 +55,7 @@ def check(new: dict[str, sources.Language], jobs: int) -> Iterator[str]:
     yield from check_types([file for file in python if not sources.is_test(file)])
     yield from run(["shellcheck", "--external-sources", "--format=gcc"],
                    written_in(sources.Language.SHELL))
+    yield from eslint.check(written_in(sources.Language.JAVASCRIPT), WORK)
     yield from tidy.check(cpp, WORK, jobs)
 
 

@@ -11,11 +11,13 @@ OLD_FILES = Path("packaging/linters/old_files.txt")
 
 class Language(enum.Enum):
     CPP = enum.auto()
+    JAVASCRIPT = enum.auto()
     PYTHON = enum.auto()
     SHELL = enum.auto()
 
 
-SUFFIXES = {".cc": Language.CPP, ".h": Language.CPP, ".py": Language.PYTHON, ".sh": Language.SHELL}
+SUFFIXES = {".cc": Language.CPP, ".h": Language.CPP, ".js": Language.JAVASCRIPT,
+            ".py": Language.PYTHON, ".sh": Language.SHELL}
 
 
 def walk() -> Iterator[Path]:

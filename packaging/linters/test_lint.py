@@ -76,6 +76,14 @@ class Lint(unittest.TestCase):
         for _ in range(2):
             self.assertEqual(self.lint(), {("fs/half.cc", 2, "clang-tidy")})
 
+    def test_javascript_is_checked(self):
+        installed = HERE.parents[1] / "build/lint/eslint"
+        if not (installed / "node_modules").is_dir():
+            self.skipTest("packaging/lint has not yet installed ESLint")
+        shutil.copytree(installed, self.root / "build/lint/eslint", symlinks=True)
+        self.write("web/page.js", "document.title = 'known';\ndocumnet.title = 'unknown';\n")
+        self.assertEqual(self.lint(), {("web/page.js", 2, "eslint")})
+
     def test_stale_entry_is_a_finding(self):
         self.old.insert(0, "fs/gone.cc")
         self.assertEqual(self.lint(), {("packaging/linters/old_files.txt", 1, "")})

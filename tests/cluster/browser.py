@@ -1,4 +1,4 @@
-"""Drives a headless Chromium over its DevTools pipe, to measure a page as it is laid out."""
+"""Drives a headless Chromium over its DevTools pipe, to use a page as a person does."""
 
 from __future__ import annotations
 
@@ -53,6 +53,11 @@ class Browser:
     def set_width(self, pixels: int) -> None:
         self.call("Emulation.setDeviceMetricsOverride", width=pixels, height=800, deviceScaleFactor=1,
                   mobile=False)
+
+    def press(self, key: str) -> None:
+        code, text = {"Enter": (13, "\r"), "Escape": (27, ""), "Tab": (9, "")}[key]
+        self.call("Input.dispatchKeyEvent", type="keyDown", key=key, windowsVirtualKeyCode=code, text=text)
+        self.call("Input.dispatchKeyEvent", type="keyUp", key=key, windowsVirtualKeyCode=code)
 
     def evaluate(self, expression: str) -> Any:
         return self.call("Runtime.evaluate", expression=expression, returnByValue=True)["result"].get("value")

@@ -1,23 +1,19 @@
-"""What tells the user: `kvfs events`, kvfs-notify on stand-ins for the desktop, and `kvfs ui`."""
+"""What tells the user: `kvfs events`, and kvfs-notify on stand-ins for the desktop."""
 
-import ctypes
 import json
 import os
 import signal
 import subprocess
-import sys
 import time
 import unittest
 from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
-from browser import Browser
 from joined_machines import ENVIRONMENT, JoinedMachines, eventually
 
 MARKUP = "<b>&it's"
 NETWORK_MANAGER = ("org.freedesktop.NetworkManager", "/org/freedesktop/NetworkManager")
-FETCH = "import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())"
 
 
 class Desktop(unittest.TestCase):
@@ -123,44 +119,6 @@ class Desktop(unittest.TestCase):
         self.await_paused(True, False)
         self.kvfs(1, "resume", "--reason=metered")
         self.await_paused(True, False)
-
-    def test_page_shows_names_as_text_and_only_to_its_user(self):
-        self.make_conflicts(MARKUP)
-        self.machines.shell(2, "",
-                            "mkdir work; kvfs pin work; echo first > notes; sleep 2.5; echo oops > notes")
-        self.machines.converge()
-        # The browser and the page get a network of their own.
-        with open(self.machines.network.on(2)[1].removeprefix("--net=")) as namespace:
-            ctypes.CDLL(None).setns(namespace.fileno(), 0)
-        process, output = self.start("ui", "kvfs", "ui", "--no-browser", self.machines.path(2))
-        url = self.first_line(output)
-        browser = Browser(str(self.machines.base / "profile"))
-        self.addCleanup(browser.close)
-        browser.call("Page.navigate", url=url)
-
-        def text(selector):
-            return browser.evaluate(f"[...document.querySelectorAll('{selector}')].map(e => e.textContent)")
-
-        eventually(lambda: self.assertEqual(sorted(text("#conflicts pre")), ["<i>side 1", "<i>side 2"]))
-        self.assertIn(f"/{MARKUP}", text("#conflicts b"))
-        self.assertEqual(text("section i"), [])
-        self.assertEqual(text("#pins .row"), ["/work"])
-        self.assertRegex(text("#machines .row")[1], "up to date.*lan 10")
-        eventually(lambda: self.assertIn("notes", text("#changes code")[0]))
-        self.machines.shell(2, "", text("#changes code")[0])
-        self.assertEqual(self.machines.path(2, "notes").read_text(), "first\n")
-        self.machines.network.limit_rate(2, "2mbit")
-        self.machines.path(2, "large").write_bytes(os.urandom(4 << 20))
-        eventually(lambda: self.assertRegex(" ".join(text("#transfers .row")), "To .* left"))
-        browser.set_width(360)
-        self.assertLessEqual(browser.evaluate("document.documentElement.scrollWidth"), 360)
-        browser.call("Page.navigate", url=url + "ring")
-        eventually(lambda: self.assertEqual(len(text("#nodes tbody tr")), 2))
-        self.assertIn("mountpoint", harness.run([sys.executable, "-c", FETCH, url + "overview.json"]).stdout)
-        other = harness.run(["/usr/bin/python3", "-c", FETCH, url + "overview.json"], user=65534, check=False)
-        self.assertRegex(other.stdout, "Connection reset|closed connection")
-        process.send_signal(signal.SIGINT)
-        self.assertEqual(process.wait(60), 0)
 
 
 if __name__ == "__main__":

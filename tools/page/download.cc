@@ -65,11 +65,10 @@ Result<HttpAnswer> DownloadAnswer(const std::string& program, const FolderPath& 
                         time.empty() ? PresentContent(file) : PastContent(program, file, time));
   const std::string name = file.path().substr(file.path().rfind('/') + 1);
   // Opened in a tab, the file is saved and not shown. The sandbox is the second defence.
-  HttpAnswer answer{
-      .type = DownloadType(name),
-      .policy = "sandbox; default-src 'none'; frame-ancestors 'none'",
-      .headers =
-          "Content-Disposition: attachment; filename*=UTF-8''" + PercentEncoded(name) + "\r\n"};
+  HttpAnswer answer{.type = DownloadType(name),
+                    .policy = "sandbox; default-src 'none'; frame-ancestors 'none'",
+                    .headers = "Content-Disposition: attachment; filename*=UTF-8''" +
+                               PercentEncoded(name) + "\r\n"};
   // The first piece comes before the status, so that most failures have their message.
   KVFS_ASSIGN_OR_RETURN(answer.body, next());
   if (!answer.body.empty()) {

@@ -9,8 +9,8 @@
 
 namespace kvfs::tools {
 
-// An empty `time` means now. Otherwise `program`, the path of kvfs, reads the old version. The answer
-// holds one piece of the file in memory at a time.
+// An empty `time` means now. Otherwise `program`, the path of kvfs, reads the old version. The
+// answer holds one piece of the file in memory at a time.
 Result<HttpAnswer> DownloadAnswer(const std::string& program, const FolderPath& file,
                                   const std::string& time);
 

@@ -46,7 +46,7 @@ function resolve(folder, choice, path, result = () => null) {
         shortList(removed, (copy) => h("li", h("span.verb.bad", "remove"), name(relativeTo(folder, copy)))),
         leftList(folder, plan),
         await result(),
-      ].flat(),
+      ],
     };
   }
   async function perform() {

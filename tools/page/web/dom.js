@@ -3,7 +3,7 @@
 import { printable, queryString } from "./names.js";
 
 const toNodes = (children) =>
-  children.flat().filter(Boolean).map((child) => (child instanceof Node ? child : printable(child)));
+  children.flat(Infinity).filter(Boolean).map((child) => (child instanceof Node ? child : printable(child)));
 
 /** `kind` is a tag with its classes, such as "p.soft". Children that are false or empty are left out. */
 export function h(kind, ...children) {

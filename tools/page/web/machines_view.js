@@ -33,7 +33,7 @@ function invite(folder, status) {
       textBlock(token),
       h("div.bar", button("Copy the token", copy)),
       messages.split("\n").map((line) => line && h("p.soft", line)),
-    ].flat();
+    ];
   }
   confirmAction({ title: `Invite a machine to ${baseName(folder)}`, label: "Make a token", explain, perform });
 }
@@ -71,7 +71,7 @@ function machineRow(folder, machine) {
   const isOn = machine.is_self || machine.is_reachable;
   return h("li.bar",
     h("div.grow",
-      h("p", h("b", name(machine.name))),
+      h("p", h("b", name(machine.name)), machine.read_only && h("span.badge.soft", "read-only")),
       h("p", h(`span.dot.${isOn ? "good" : "soft"}`, machine.state),
         machine.path && h("span.soft", ` · ${machine.path} ${machine.path_address}`)),
       machine.transfer && transferRow(folder, machine.transfer)),
