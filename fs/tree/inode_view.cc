@@ -224,7 +224,7 @@ class FileViewer {
     }
     assert(!ranked.empty() && "a content is left out only for an heir that is kept");
     if (best != Tier::kWork) {
-      ranked.resize(1);  // only work is worth a new copy
+      return {ranked.front()};  // only work is worth a new copy
     }
     return ranked;
   }
