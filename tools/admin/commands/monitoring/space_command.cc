@@ -121,7 +121,7 @@ std::vector<SpaceUser> LargestPaths(const Listed& listed, BytesOf bytes_of,
 
 std::vector<SpacePart> PartsOfSpace(const SpaceFacts& facts, const SpaceShares& shares,
                                     const std::string& mountpoint) {
-  using File = admin::LargestFiles::File;
+  using LargeFile = admin::LargestFiles::File;
   const std::string folder = ShellWord(mountpoint);
   std::vector<SpaceUser> absent;
   for (const admin::JournalPeer& peer : facts.status.journal().peers()) {
@@ -131,34 +131,35 @@ std::vector<SpacePart> PartsOfSpace(const SpaceFacts& facts, const SpaceShares& 
                       .command = "kvfs remove " + ShellWord(name) + " " + folder});
   }
   const bool is_thin = facts.status.filesystem().cache().is_thin();
-  return {{.name = "files",
-           .title = is_thin ? "files that are pinned or not sent yet" : "files",
-           .bytes = shares.files,
-           .largest = LargestPaths(facts.files.kept(), &File::bytes, is_thin ? "kvfs unpin" : "rm",
-                                   mountpoint)},
-          {.name = "history",
-           .title = "history",
-           .bytes = shares.history,
-           .command = "kvfs history --purge " + folder,
-           .largest = LargestPaths(facts.history.items(), &admin::HistoryItem::size,
-                                   "kvfs history --purge", mountpoint)},
-          {.name = "cache",
-           .title = "cache",
-           .bytes = shares.cache,
-           .command = "kvfs evict " + folder,
-           .largest = LargestPaths(facts.files.cached(), &File::bytes, "kvfs evict", mountpoint)},
-          {.name = "local",
-           .title = "machine-local files, which have no other copy",
-           .bytes = shares.local,
-           .largest = LargestPaths(facts.local.entries(), &admin::LocalEntry::bytes,
-                                   "kvfs local clean", mountpoint)},
-          {.name = "waiting",
-           .title = "waiting for absent machines; switch them on, or remove one that is gone",
-           .bytes = shares.waiting,
-           .largest = LargestUsers(std::move(absent))},
-          {.name = "other",
-           .title = "logs, a reserve for a full disk, and space that is about to be reused",
-           .bytes = shares.other}};
+  return {
+      {.name = "files",
+       .title = is_thin ? "files that are pinned or not sent yet" : "files",
+       .bytes = shares.files,
+       .largest = LargestPaths(facts.files.kept(), &LargeFile::bytes, is_thin ? "kvfs unpin" : "rm",
+                               mountpoint)},
+      {.name = "history",
+       .title = "history",
+       .bytes = shares.history,
+       .command = "kvfs history --purge " + folder,
+       .largest = LargestPaths(facts.history.items(), &admin::HistoryItem::size,
+                               "kvfs history --purge", mountpoint)},
+      {.name = "cache",
+       .title = "cache",
+       .bytes = shares.cache,
+       .command = "kvfs evict " + folder,
+       .largest = LargestPaths(facts.files.cached(), &LargeFile::bytes, "kvfs evict", mountpoint)},
+      {.name = "local",
+       .title = "machine-local files, which have no other copy",
+       .bytes = shares.local,
+       .largest = LargestPaths(facts.local.entries(), &admin::LocalEntry::bytes, "kvfs local clean",
+                               mountpoint)},
+      {.name = "waiting",
+       .title = "waiting for absent machines; switch them on, or remove one that is gone",
+       .bytes = shares.waiting,
+       .largest = LargestUsers(std::move(absent))},
+      {.name = "other",
+       .title = "logs, a reserve for a full disk, and space that is about to be reused",
+       .bytes = shares.other}};
 }
 
 }  // namespace
