@@ -1,4 +1,4 @@
 kvfs_module(kvfs_journal
-  FOLDERS log convert state content sync cache
-  DEPS kvfs_client
+  FOLDERS log convert state content sync cache vault
+  DEPS kvfs_client OpenSSL::Crypto
   TEST_DEPS kvfs_env_sim kvfs_testing)

@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "kvcore/journal/vault/vaults.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/job_messages.h"
@@ -67,15 +68,23 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
               .fill = [this] { return fill(); }},
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
-      chunk_fetcher_(shared_, std::bind_front(&ThinCache::IsWanted, &cache_)),
+      chunk_fetcher_(shared_, std::bind_front(&ThinCache::IsWanted, &cache_),
+{.exists = [this] { return !vaults_->empty(); }, .read = [this](Bytes id) { return vaults_->ReadChunk(std::move(id)); }}),
       stream_(shared_, {.syncer = &syncer_,
                         .chunks = &chunk_fetcher_,
                         .stash = &stash_,
                         .joiner = &joiner_,
                         .tasks = &tasks_,
                         .before_record = [this] { return AwaitListener(); }}),
-      throttle_(shared_, options.max_backlog_bytes) {
+      throttle_(shared_, options.max_backlog_bytes),
+vaults_(std::make_unique<vault::Vaults>(vault::Host{.shared = shared_, .options = options.vault, .membership = parts_.membership.get(), .random = parts_.random, .syncer = &syncer_, .stash = &stash_, .fetcher = &chunk_fetcher_, .keeper = &keeper_, .drops = &drops_})) {
   trunk_.SetListener(std::bind_front(&Replicator::OnTrunkChanged, this));
+}
+
+Replicator::~Replicator() = default;
+
+Frontier Replicator::DispensableForVaults(Frontier records) const {
+  return vaults_->Dispensable(std::move(records));
 }
 
 std::unique_ptr<replication::TreeHistory> Replicator::NewHistory() {
@@ -129,7 +138,8 @@ Status Replicator::Open() {
   progress_.Advance(Stage::kDurable, extent.applied, extent.order);
   progress_.Advance(Stage::kMerged, extent.floor);
   progress_.Advance(Stage::kFloor, extent.floor);
-  return lag_.Load();
+  KVFS_RETURN_IF_ERROR(lag_.Load());
+  return vaults_->Load();
 }
 
 void Replicator::Start() {
@@ -152,12 +162,14 @@ void Replicator::StartSync() {
   // Until its first pass, this node must report that it may lack content. And the journal cannot be
   // read while a stash is half applied.
   upkeep_.RunNow();
+  vaults_->Start();
   OnProgress();
 }
 
 Task<void> Replicator::Close() {
   closing_.Set();
   changed_.Close();
+  co_await vaults_->Close();  // first, since the other jobs may be waiting for a vault
   // In this order, since the connector starts the cache's job and the streams.
   const std::array jobs{&connector_, cache_.keeper()->job(), pruner_.job(), &upkeep_};
   for (env::BackgroundJob* const job : jobs) {
@@ -541,6 +553,8 @@ void Replicator::SetRoster(Roster roster) {
   }
 }
 
+void Replicator::SetPaused(bool is_paused) { vaults_->SetPaused(is_paused); }
+
 Fill Replicator::fill() const {
   return mode() != Mode::kLocal || cache_.has_index() || !chunk_fetcher_.is_complete() ||
                  journal_.has_salvage() || rescued_.is_pending()
@@ -766,6 +780,9 @@ void Replicator::Notify(const std::vector<client::Change>& changes) {
 void Replicator::OnItems(const TreePlan& plan, uint64_t session, const replication::Commit* own) {
   parts_.on_items(plan, session);
   job_index_.NoteJob(plan.first_job_millis);
+  if (!plan.files_with_jobs.empty()) {
+    vaults_->Touch(plan.files_with_jobs);
+  }
   if (own_session_ == 0 || plan.items.empty()) {
     return;
   }

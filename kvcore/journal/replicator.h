@@ -23,6 +23,7 @@
 #include "kvcore/journal/sync/record_server.h"
 #include "kvcore/journal/sync/rescued_records.h"
 #include "kvcore/journal/sync/trunk.h"
+#include "kvcore/journal/vault/options.h"
 
 namespace kvfs::journal {
 
@@ -37,6 +38,7 @@ struct ReplicatorOptions {
   std::shared_ptr<const client::TreeRules> rules{};
   // Receives the progress of the conversion. Must not wait; may be empty.
   std::function<void(const std::string&)> log{};
+  vault::Options vault{};
 };
 
 class Replicator {
@@ -56,6 +58,7 @@ class Replicator {
     env::Scheduler* scheduler = nullptr;
     env::Random* random = nullptr;
     env::JobBoard* jobs = nullptr;
+    std::shared_ptr<vault::Membership> membership;  // null without keys
     // Told of the items that a record of the client `session`, or 0, changes.
     std::function<void(const TreePlan&, uint64_t session)> on_items;
   };
@@ -68,6 +71,7 @@ class Replicator {
   };
 
   Replicator(const ReplicatorOptions& options, Parts parts);
+  ~Replicator();
 
   // Loads the journal. Call it before the node serves requests, and after syncing the store.
   // Fails with kNoSpace, and changes nothing, if the store has to be converted and that would not
@@ -91,6 +95,8 @@ class Replicator {
   void OnLayoutChanged();
   // Call it before Open(), and before handling a message whose sender knew of a change.
   void SetRoster(Roster roster);
+  // Stops or resumes the traffic with vaults. The bus does so for peers.
+  void SetPaused(bool is_paused);
 
   bool is_enabled() const { return journal_.is_enabled(); }
   bool is_converting() const { return is_enabled() && !journal_.is_derived(); }
@@ -98,6 +104,7 @@ class Replicator {
   Fill fill() const;
   uint64_t fetched_bytes() const { return chunk_fetcher_.fetched_bytes(); }
   Summary Summarize() const;
+  vault::Vaults* vaults() const { return vaults_.get(); }
   // Whether this node has records that no majority is known to hold.
   bool HasUnmergedRecords() const;
   // Whether a reachable member has records that this node lacks.
@@ -149,6 +156,7 @@ class Replicator {
   // Whether the layouts in force leave this node out, or give it only a part of the keys.
   bool IsAbsent() const;
   bool HasBaseOf(env::NodeId node) const;
+  Frontier DispensableForVaults(Frontier records) const;
   Task<Status> Enable();
   // Returns whether the node has enabled the journal.
   Task<Result<bool>> Probe(env::NodeId node);
@@ -207,7 +215,7 @@ class Replicator {
                         .on_converted = [this] { StartSync(); },
                         .log = options_.log}};
   JournalStream stream_;
-  Pruner pruner_{shared_};
+  Pruner pruner_{shared_, std::bind_front(&Replicator::DispensableForVaults, this)};
   InlineFetcher inline_fetcher_{shared_, [this] { return NewActor(); }};
   ReferenceKeeper keeper_{shared_, &chunk_fetcher_, &inline_fetcher_};
   DropQueue drops_{shared_, &keeper_};
@@ -215,6 +223,7 @@ class Replicator {
   LagMeter lag_{shared_};
   JobIndex job_index_{shared_};
   LockTurns lock_turns_{shared_};
+  const std::unique_ptr<vault::Vaults> vaults_;
   uint64_t connected_layout_ = 0;  // the version that KeepConnected() has last seen
   env::BackgroundJob connector_{parts_.scheduler, parts_.jobs, ConnectorSpec()};
   env::BackgroundJob upkeep_{parts_.scheduler, parts_.jobs, UpkeepSpec()};

@@ -1,4 +1,4 @@
-// Zstandard frames for messages between nodes. Nothing is stored in this form. Thread-safe.
+// Zstandard frames for messages between nodes, and for the items of a vault. Thread-safe.
 #pragma once
 
 #include <cstddef>

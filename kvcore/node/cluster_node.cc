@@ -80,6 +80,9 @@ Status ClusterNode::KeyDamage() const {
 
 void ClusterNode::SetPaused(bool is_paused) {
   is_paused_ = is_paused;
+  if (journal_ != nullptr) {
+    journal_->SetPaused(is_paused);
+  }
   if (is_paused && rpc_ != nullptr) {
     // Their replies are lost. After a short pause, the calls would run into their time-outs later,
     // and a peer that is there would count as gone.

@@ -5,6 +5,7 @@
 
 #include "kvcore/model/keys.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/node/access/vault_membership.h"
 #include "kvcore/node/cluster_node.h"
 #include "kvcore/node/local_first.h"
 
@@ -231,11 +232,15 @@ void ClusterNode::CreateJournal() {
   parts.random = env_.random;
   parts.jobs = &jobs_;
   parts.on_items = std::bind_front(&ClusterNode::TellWatchers, this);
+  if (access_ != nullptr) {
+    parts.membership = NodeMembership(access_.get());
+  }
   journal::ReplicatorOptions options = options_.journal;
   if (const uint64_t rate = options_.background_bytes_per_second; rate != 0) {
     options.max_fetch_bytes = std::min<uint64_t>(options.max_fetch_bytes, rate / 4);  // no bursts
   }
   journal_ = std::make_unique<journal::Replicator>(options, std::move(parts));
+  journal_->SetPaused(is_paused_);
   if (access_ != nullptr) {
     journal_->SetRoster(access_->roster());
   }

@@ -1,5 +1,6 @@
 #include "kvcore/ops/journal_status.h"
 
+#include "kvcore/journal/vault/vaults.h"
 #include "kvcore/ops/job_status.h"
 
 namespace kvfs::ops {
@@ -32,6 +33,9 @@ admin::JournalStatus DescribeJournal(node::ClusterNode* node) {
     status.set_converted_percent(static_cast<uint32_t>(100 * done / total));
   }
   *status.mutable_stuck_jobs() = replication::EncodeJobs(node->jobs()->ListStuck());
+  for (admin::VaultStatus& vault : journal.vaults()->Describe()) {
+    *status.add_vaults() = std::move(vault);
+  }
   auto names = node->NodeNames();
   for (const journal::PeerLag& lag : summary.peers) {
     admin::JournalPeer* const peer = status.add_peers();

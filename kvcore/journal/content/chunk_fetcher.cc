@@ -156,6 +156,11 @@ Task<Status> ChunkFetcher::FetchOne(replication::pb::PutChunkRequest put, std::o
   if (!put.has_data()) {
     const Status admitted = co_await shared_.journal->store()->Admit(kMaxChunkBytes);
     KVFS_CO_RETURN_IF_ERROR(admitted);  // a full disk must not download in vain
+  }
+  if (!put.has_data() && source.vault != nullptr) {
+    KVFS_CO_ASSIGN_OR_RETURN(*put.mutable_data(), co_await (*source.vault)(put.id()));
+    put.set_has_data(true);
+  } else if (!put.has_data()) {
     replication::pb::ReadChunkRequest read;
     read.set_id(put.id());
     Bytes body = read.SerializeAsString();
@@ -192,6 +197,14 @@ Task<Status> ChunkFetcher::FetchFromAny(pb::PendingDrop missing) {
       env::KeepWorst(&worst, fetched);
     }
   }
+  if (fallback_.exists()) {
+    const Source source{.vault = &fallback_.read};
+    const Status fetched =
+        co_await FetchOne(PutOf(missing.reference(), missing.stamp()), std::nullopt, source);
+    if (fetched.code() != Code::kNotFound) {
+      co_return fetched;
+    }
+  }
   co_return worst.ok() ? Status::NotFound("no reachable machine has the chunk") : worst;
 }
 
@@ -220,7 +233,7 @@ Task<Result<bool>> ChunkFetcher::FetchMissing() {
   const auto is_connected = [this](env::NodeId member) {
     return member != shared_.self() && shared_.progress->IsConnected(member);
   };
-  if (members->nodes.size() > 1 && std::ranges::none_of(members->nodes, is_connected)) {
+  if (members->nodes.size() > 1 && std::ranges::none_of(members->nodes, is_connected) && !fallback_.exists()) {
     co_return Status::Unavailable("the machines that have the rest of the content are unreachable");
   }
   std::vector<Status> outcomes(missing.size());

@@ -20,19 +20,28 @@ struct Received {
   std::set<std::pair<uint32_t, uint32_t>> superseded;  // indexes of a record and its put
 };
 
+// Returns the chunk with this id from a vault, or kNotFound.
+using ChunkReading = std::function<Task<Result<Bytes>>(Bytes id)>;
+
 class ChunkFetcher {
  public:
   struct Source {
     env::NodeId peer = 0;
     size_t width = 1;  // concurrent requests
     int64_t timeout_micros = 0;
+    const ChunkReading* vault = nullptr;  // if set, it takes the place of the peer
+  };
+  // The vaults of this node.
+  struct Fallback {
+    std::function<bool()> exists;
+    ChunkReading read;
   };
 
   // Whether a thin member wants the change of a file that begins with this reference.
   using Filter = std::function<Task<bool>(replication::ChunkRef)>;
 
-  ChunkFetcher(const Shared& shared, Filter is_wanted)
-      : shared_(shared), is_wanted_(std::move(is_wanted)) {}
+  ChunkFetcher(const Shared& shared, Filter is_wanted, Fallback fallback)
+      : shared_(shared), is_wanted_(std::move(is_wanted)), fallback_(std::move(fallback)) {}
 
   enum class Outcome : uint8_t {
     kComplete,
@@ -50,7 +59,7 @@ class ChunkFetcher {
   bool is_complete() const { return complete_at_ == shared_.journal->missing_count(); }
   // Counts the chunks that this process has stored.
   uint64_t fetched_bytes() const { return fetched_bytes_; }
-  // Fails with kNotFound if no reachable member has the chunk.
+  // Fails with kNotFound if no reachable member and no vault has the chunk.
   Task<Status> FetchFromAny(pb::PendingDrop missing);
 
  private:
@@ -71,6 +80,7 @@ class ChunkFetcher {
 
   const Shared shared_;
   const Filter is_wanted_;
+  const Fallback fallback_;
   std::atomic<uint64_t> fetched_bytes_{0};
   std::atomic<uint64_t> complete_at_{
       UINT64_MAX};  // Journal::missing_count() when nothing was missing

@@ -150,7 +150,20 @@ Task<Status> DropQueue::DropUnshared() {
   co_return Status::Ok();
 }
 
+void DropQueue::Release() {
+  if (--holds_ == 0 && was_held_up_.exchange(false)) {
+    shared_.journal->NoteDrops();
+    env::Wake(shared_.jobs);
+  }
+}
+
 Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
+  if (holds_ > 0) {
+    was_held_up_ = true;
+  }
+  if (holds_ > 0) {  // again, or a release just now would miss the flag
+    co_return Status::Ok();
+  }
   KVFS_CO_ASSIGN_OR_RETURN(const auto stored,
                            replication::StoreItems(shared_.journal->store()).Read(key));
   if (!stored.has_value()) {

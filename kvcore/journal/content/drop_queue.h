@@ -3,6 +3,7 @@
 // if it brings that content back. Each node does this for itself. One task uses it.
 #pragma once
 
+#include <atomic>
 #include <optional>
 
 #include "kvcore/journal/content/drop_rule.h"
@@ -22,6 +23,10 @@ class DropQueue {
   // Whether the reference is waiting to be dropped. Thread-safe.
   Result<bool> Contains(const replication::ChunkId& id, const replication::ChunkRef& ref) const;
 
+  // No chunk is dropped between these two, from the next taking of the write lock on. Thread-safe.
+  void Hold() { ++holds_; }
+  void Release();
+
  private:
   void UpdateMembers();
   // Whether a full member has the content of all records that may have left this thin one.
@@ -36,6 +41,8 @@ class DropQueue {
   const Shared shared_;
   const ReferenceKeeper* const keeper_;
   UnsharedChunks unshared_{shared_};
+  std::atomic<int> holds_{0};
+  std::atomic<bool> was_held_up_{false};
   // The members for which the next two hold.
   std::vector<env::NodeId> reachable_;
   std::vector<env::NodeId> absent_;

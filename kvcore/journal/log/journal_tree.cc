@@ -28,7 +28,7 @@ void Journal::NotePlan(const TreePlan& plan) {
   if (plan.is_unfinished) {
     state_.LeaveRecordUnfinished();
   }
-  content_job_count_ += plan.has_content_jobs ? 1 : 0;
+  content_job_count_ += plan.files_with_jobs.empty() ? 0 : 1;
   const auto strong = plan.items.lower_bound({kStrongKeysPk, {}});
   if (strong != plan.items.end() && strong->first.first == kStrongKeysPk) {
     may_have_strong_keys_ = true;

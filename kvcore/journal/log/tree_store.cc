@@ -73,7 +73,7 @@ TreePlan PlanEffects(client::TreeEffects effects, const client::RecordId& id,
       .writes = {}, .items = std::move(effects.items), .is_unfinished = effects.is_unfinished};
   for (const auto& [ino, change] : effects.contents) {
     plan.writes.push_back(ContentJobWrite(ino, change, job));
-    plan.has_content_jobs = true;
+    plan.files_with_jobs.push_back({.home = change.home, .ino = ino});
   }
   for (auto& [ino, facts] : effects.salvage) {
     plan.writes.push_back(replication::WriteOf(NumberKey(Table::kSalvage, ino), std::move(facts)));

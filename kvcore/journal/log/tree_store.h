@@ -18,7 +18,7 @@ struct TreePlan {
   std::vector<replication::StoreWrite> writes;
   // The items that change, with one of their new values. Jobs are left out.
   std::map<std::pair<Bytes, Bytes>, std::optional<Bytes>> items;
-  bool has_content_jobs = false;
+  std::vector<client::ChunkRef> files_with_jobs{};  // content jobs
   bool has_salvage = false;
   bool is_unfinished = false;            // as in client::TreeEffects
   int64_t first_job_millis = INT64_MAX;  // when the earliest of the new jobs is due

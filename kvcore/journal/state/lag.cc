@@ -50,6 +50,9 @@ Frontier LagMeter::HeldBy(env::NodeId node, const Frontier& floor) const {
   Frontier durable = shared_.progress->OfPeer(node, Stage::kDurable);
   const bool has_reported =
       shared_.progress->IsReachable(node) && shared_.progress->ActorOf(node) != 0;
+  if (const auto stored = shared_.progress->StoredBy(node); stored.has_value() && !has_reported) {
+    JoinInto(&durable, stored->durable);
+  }
   const std::lock_guard lock(removed_mutex_);
   if (!has_reported && !were_removed_.contains(node)) {
     JoinInto(&durable, floor);
@@ -81,6 +84,9 @@ std::vector<PeerLag> LagMeter::Measure() const {
                 .behind = LagBetween(shared_.journal->store(), extent.applied, held),
                 .ahead = Distance(held, extent.applied),
                 .last_seen_millis = shared_.progress->LastReportOf(node)};
+    if (const auto stored = shared_.progress->StoredBy(node); stored && !lag.is_reachable) {
+      lag.last_seen_millis = std::max(lag.last_seen_millis, stored->millis);
+    }
     if (!lag.is_reachable && lag.behind.changes > 0) {
       const Result<uint64_t> queued = QueuedDropBytes(shared_.journal->store());
       lag.held_bytes =

@@ -194,7 +194,35 @@ void Progress::PassOn(Acknowledgements acknowledged) {
   }
 }
 
+Acknowledgements Progress::acknowledged() const {
+  const std::lock_guard lock(mutex_);
+  return acknowledged_;
+}
+
+void Progress::TakeStored(env::NodeId peer, StoredReport report) {
+  {
+    const std::lock_guard lock(mutex_);
+    StoredReport& known = stored_[peer];
+    if (report.millis <= known.millis) {
+      return;
+    }
+    known = std::move(report);
+  }
+  on_change_();
+}
+
+void Progress::NoteContact() {
+  const std::lock_guard lock(mutex_);
+  contact_micros_ = std::max(contact_micros_ + 1, clock_->MonotonicMicros());
+}
+
 // ---- Peers ----
+
+std::optional<StoredReport> Progress::StoredBy(env::NodeId peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = stored_.find(peer);
+  return found == stored_.end() ? std::nullopt : std::optional(found->second);
+}
 
 Acknowledgements Progress::PassedOnBy(env::NodeId peer) const {
   const std::lock_guard lock(mutex_);
@@ -211,7 +239,14 @@ Frontier Progress::OfPeer(env::NodeId peer, Stage stage) const {
 bool Progress::LacksContent(env::NodeId peer) const {
   const std::lock_guard lock(mutex_);
   const auto found = peers_.find(peer);
-  return found != peers_.end() && found->second.lacks_content;
+  const bool is_known = found != peers_.end();
+  const auto stored = stored_.find(peer);
+  if (stored != stored_.end() &&
+      (!is_known ||
+       (!found->second.is_reachable && stored->second.millis > found->second.reported_millis))) {
+    return stored->second.lacks_content;
+  }
+  return is_known && found->second.lacks_content;
 }
 
 void Progress::SetReachable(env::NodeId peer, bool is_reachable) {

@@ -30,6 +30,15 @@ enum class Stage : uint8_t {
 // By member: the records that it is known to have, as Settlement counts them.
 using Acknowledgements = std::map<env::NodeId, Frontier>;
 
+// What a member has last written to a vault. It has no session, since the member may be off.
+struct StoredReport {
+  int64_t millis = 0;  // by the member's clock
+  Frontier durable;
+  Frontier floor;
+  Acknowledgements passed_on;
+  bool lacks_content = false;
+};
+
 class Progress {
  public:
   // `on_change` is called after every change; it must not wait. `lacks_content` tells what
@@ -71,12 +80,18 @@ class Progress {
   void Remember(env::NodeId peer, Frontier durable);
   // Has the peers told what the unreachable members have acknowledged.
   void PassOn(Acknowledgements acknowledged);
+  Acknowledgements acknowledged() const;
+  // Keeps the report, unless it has a later one.
+  void TakeStored(env::NodeId peer, StoredReport report);
+  // Notes that records leave for a vault, which ends AloneSince() as a peer's report does.
+  void NoteContact();
 
   // ---- Peers ----
 
   // Returns what the peer has passed on. Read its durable records afterwards.
   Acknowledgements PassedOnBy(env::NodeId peer) const;
   Frontier OfPeer(env::NodeId peer, Stage stage) const;
+  std::optional<StoredReport> StoredBy(env::NodeId peer) const;
   bool LacksContent(env::NodeId peer) const;
   void SetReachable(env::NodeId peer, bool is_reachable);
   // A peer is stalled while it answers but its records do not arrive.
@@ -172,6 +187,7 @@ class Progress {
   uint64_t connectivity_ = 1;
   int64_t contact_micros_;  // of the start, the last report, or the last change of connectivity
   std::map<env::NodeId, Peer> peers_;
+  std::map<env::NodeId, StoredReport> stored_;
   std::map<env::NodeId, uint64_t> requests_;
   std::set<env::NodeId> full_;
   LinkTable links_;

@@ -62,19 +62,24 @@ std::optional<Settlement::Report> Settlement::ReportOf(env::NodeId node) const {
 
 // A report counts only when this node has all that the member had then. Until then, a change that
 // is concurrent with the reported records may still arrive.
-void Settlement::TryAccept(env::NodeId node, Member* member) {
-  if (!member->awaited.has_value() ||
-      !CoversAll(shared_.progress->Own(Stage::kDurable), member->awaited->held)) {
-    return;
+bool Settlement::Accept(env::NodeId node, const Report& report) {
+  if (!CoversAll(shared_.progress->Own(Stage::kDurable), report.held)) {
+    return false;
   }
-  Acknowledge(node, member->awaited->durable);
-  for (const auto& [other, records] : member->awaited->passed_on) {
+  Acknowledge(node, report.durable);
+  for (const auto& [other, records] : report.passed_on) {
     if (other != shared_.self()) {
       Acknowledge(other, records);
     }
   }
-  JoinInto(&adopted_, Ahead(member->awaited->floor, shared_.progress->Own(Stage::kFloor)));
-  member->awaited.reset();
+  JoinInto(&adopted_, Ahead(report.floor, shared_.progress->Own(Stage::kFloor)));
+  return true;
+}
+
+void Settlement::TryAccept(env::NodeId node, Member* member) {
+  if (member->awaited.has_value() && Accept(node, *member->awaited)) {
+    member->awaited.reset();
+  }
 }
 
 Counts Settlement::Update() {
@@ -88,6 +93,9 @@ Counts Settlement::Update() {
   for (const env::NodeId node : nodes) {
     Member& member = members_[node];
     TryAccept(node, &member);
+    if (const std::optional<StoredReport> stored = shared_.progress->StoredBy(node)) {
+      Accept(node, {0, stored->durable, stored->floor, stored->durable, stored->passed_on});
+    }
     std::optional<Report> report = ReportOf(node);
     // A member that has restarted may have lost the records of its earlier report.
     if (report.has_value() &&

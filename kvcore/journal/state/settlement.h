@@ -41,6 +41,8 @@ class Settlement {
   std::optional<Report> ReportOf(env::NodeId node) const;
   // Lets the awaited report count if this node has caught up with it.
   void TryAccept(env::NodeId node, Member* member);
+  // Returns false if this node has not caught up with the report.
+  bool Accept(env::NodeId node, const Report& report);
 
   const Shared shared_;
   std::map<env::NodeId, Member> members_;

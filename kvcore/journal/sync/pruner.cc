@@ -47,7 +47,7 @@ env::BackgroundJob::Spec Pruner::JobSpec() {
   return {.kind = kPruneJob,
           .pass = [this] { return RunPass(); },
           .signal = shared_.changed,
-          .is_due = [this] { return !NewlySettled().empty() || settlement_.has_unsaved(); }};
+          .is_due = [this] { return !NewlySettled().empty() || settlement_.has_unsaved() || !Deletable().empty(); }};
 }
 
 Task<env::PassResult> Pruner::RunPass() {
@@ -55,7 +55,14 @@ Task<env::PassResult> Pruner::RunPass() {
   NoteRemovals();  // an undo may come before the records that settle now are deleted
   const Counts settled = NewlySettled();
   Status status = settlement_.Save();
-  const Status deleted = co_await Prune(settled);
+  const Status pruned = co_await Prune(settled);
+  env::KeepWorst(&status, pruned);
+  const Counts deletable = Deletable();
+  const Status deleted = co_await DeleteRecords(deletable);
+  if (deleted.ok()) {
+    JoinInto(&deleted_, deletable);
+    deleted_.ShareBaseOf(deletable_);
+  }
   env::KeepWorst(&status, deleted);
   job_.set_pause(status.ok() ? 0 : kRetryJobMicros);
   KVFS_CO_RETURN_IF_ERROR(status);
@@ -80,7 +87,7 @@ Task<Status> Pruner::Prune(Counts settled) {
     co_return Status::Ok();
   }
   // The floor rises first, so that no peer is offered a record that is gone.
-  Status status = co_await shared_.journal->RaiseFloor(settled);
+  const Status status = co_await shared_.journal->RaiseFloor(settled);
   KVFS_CO_RETURN_IF_ERROR(status);
   const Frontier floor = shared_.journal->extent().floor;
   shared_.progress->Advance(Stage::kFloor, floor);
@@ -88,9 +95,7 @@ Task<Status> Pruner::Prune(Counts settled) {
   JoinInto(&pruned, settled);
   pruned.ShareBaseOf(floor);
   if (!KeepsForUndo(pruned) && shared_.progress->AllReachableHold(pruned)) {
-    status = co_await DeleteRecords(Ahead(pruned, deleted_));
-    KVFS_CO_RETURN_IF_ERROR(status);
-    deleted_ = pruned;
+    deletable_ = pruned;
   }
   pruned_ = std::move(pruned);
   co_return Status::Ok();

@@ -11,16 +11,6 @@ namespace {
 constexpr size_t kTreePageBytes = 512U << 10;
 constexpr int64_t kTreePageMicros = 30'000'000;
 
-bool IsTreeKey(ByteView key) {
-  return std::ranges::any_of(std::array{Table::kTreeItem, Table::kTreeRow, Table::kTreeJob},
-                             [key](Table table) { return key.starts_with(TablePrefix(table)); });
-}
-
-std::unique_ptr<replication::StoreIterator> ScanTree(replication::LocalStore* store) {
-  return store->Scan(TablePrefix(Table::kTreeItem),
-                     replication::PrefixEnd(TablePrefix(Table::kTreeJob)));
-}
-
 // Returns what is to be stored under a key of the tree, if anything.
 Result<std::optional<Bytes>> Filtered(ByteView key, Bytes value, client::CopyFilter* filter) {
   if (const Bytes rows = TablePrefix(Table::kTreeRow); key.starts_with(rows)) {
@@ -46,6 +36,30 @@ Result<std::optional<Bytes>> Filtered(ByteView key, Bytes value, client::CopyFil
 }
 
 }  // namespace
+
+bool IsTreeKey(ByteView key) {
+  return std::ranges::any_of(std::array{Table::kTreeItem, Table::kTreeRow, Table::kTreeJob},
+                             [key](Table table) { return key.starts_with(TablePrefix(table)); });
+}
+
+std::unique_ptr<replication::StoreIterator> ScanTree(replication::LocalStore* store) {
+  return store->Scan(TablePrefix(Table::kTreeItem),
+                     replication::PrefixEnd(TablePrefix(Table::kTreeJob)));
+}
+
+Status FillTreePage(replication::StoreIterator* rows, size_t max_bytes, pb::TreePage* page) {
+  for (size_t bytes = 0; rows->Valid() && bytes < max_bytes; rows->Next()) {
+    if (IsTreeKey(rows->key())) {
+      pb::TreePage::Row* const row = page->add_rows();
+      row->set_key(Bytes(rows->key()));
+      row->set_value(Bytes(rows->value()));
+      bytes += row->key().size() + row->value().size();
+    }
+  }
+  KVFS_RETURN_IF_ERROR(rows->status());
+  page->set_more(rows->Valid());
+  return Status::Ok();
+}
 
 // ---- The source ----
 
@@ -78,16 +92,7 @@ Task<Result<pb::TreePage>> TreeCopier::Serve(env::NodeId from, pb::TreeRequest r
     snapshot = std::move(snapshots_.extract(found).mapped());
   }
   const size_t limit = std::min<size_t>(kTreePageBytes, shared_.max_fetch_bytes);
-  for (size_t bytes = 0; snapshot.rows->Valid() && bytes < limit; snapshot.rows->Next()) {
-    if (IsTreeKey(snapshot.rows->key())) {
-      pb::TreePage::Row* const row = page.add_rows();
-      row->set_key(Bytes(snapshot.rows->key()));
-      row->set_value(Bytes(snapshot.rows->value()));
-      bytes += row->key().size() + row->value().size();
-    }
-  }
-  KVFS_CO_RETURN_IF_ERROR(snapshot.rows->status());
-  page.set_more(snapshot.rows->Valid());
+  KVFS_CO_RETURN_IF_ERROR(FillTreePage(snapshot.rows.get(), limit, &page));
   if (page.more()) {
     snapshot.next_page = request.page() + 1;
     snapshot.used_micros = shared_.Now();

@@ -14,6 +14,12 @@
 
 namespace kvfs::journal {
 
+bool IsTreeKey(ByteView key);
+// Returns a snapshot with all keys of the tree, and some others.
+std::unique_ptr<replication::StoreIterator> ScanTree(replication::LocalStore* store);
+// Moves the snapshot's next rows to the page, and sets whether there are more.
+Status FillTreePage(replication::StoreIterator* rows, size_t max_bytes, pb::TreePage* page);
+
 class TreeCopier {
  public:
   TreeCopier(const Shared& shared, LogSyncer* syncer, const RecordStash* stash)

@@ -71,6 +71,7 @@ class AccessKeeper final : public Rpc::Inspector {
   std::vector<Grant> Leaving() const;
   std::vector<Grant> Suspended() const;
   journal::Roster roster() const;
+  AccessList list() const;
   // Has an entry for each node with a key; the name may be empty.
   std::map<env::NodeId, std::string> NodeNames() const;
   // Durable here, in force, and told to the others when it is done: those that did not answer, who
@@ -109,7 +110,6 @@ class AccessKeeper final : public Rpc::Inspector {
   AccessKeeper(AccessOptions options, Parts parts);
   Task<Result<std::vector<env::NodeId>>> Change(const std::function<Status(AccessList*)>& change);
   Task<Status> ChangeHere(const std::function<Status(AccessList*)>& change);
-  AccessList list() const;
   // Stores what is new, and returns whether there was any. Nothing that is stored later outlasts it
   // in a power loss, because the store has one log.
   enum class Effect : uint8_t { kStored, kInForce };

@@ -1,0 +1,298 @@
+#include "kvcore/journal/vault/catalog.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kvfs::journal::vault {
+
+Status Catalog::Load() {
+  const size_t prefix = notes_->KeyOf(Note::kFile).size();
+  const auto rows = notes_->Scan(Note::kFile);
+  for (; rows->Valid(); rows->Next()) {
+    if (!files_[std::string(rows->key().substr(prefix))].ParseFromString(Bytes(rows->value()))) {
+      return Status::Corruption("malformed local record of a vault");
+    }
+  }
+  return rows->status();
+}
+
+Keyring::FileKeys Catalog::file_keys() const {
+  Keyring::FileKeys keys;
+  for (const auto& [path, file] : files_) {
+    keys[path] = file.key_id();
+  }
+  return keys;
+}
+
+// ---- Changes ----
+
+Status Catalog::Put(const std::string& path, pb::KnownFile file,
+                    std::vector<replication::StoreWrite> writes) {
+  writes.push_back(notes_->WriteOf(Note::kFile, path, file));
+  KVFS_RETURN_IF_ERROR(notes_->Apply(std::move(writes)));
+  const std::lock_guard lock(mutex_);
+  files_[path] = std::move(file);
+  return Status::Ok();
+}
+
+Status Catalog::Add(DataFile file, uint64_t size, const pb::Key& key) {
+  std::vector<replication::StoreWrite> writes;
+  uint32_t ordinal = 0;
+  for (const pb::Item& chunk : file.trailer.chunks()) {
+    KVFS_ASSIGN_OR_RETURN(auto entry, notes_->Get<pb::Locations>(Note::kChunk, chunk.digest()));
+    if (!std::ranges::contains(entry.locations(), file.path, &Location::file)) {
+      Location* const location = entry.add_locations();
+      location->set_file(file.path);
+      location->set_offset(chunk.offset());
+      location->set_size(chunk.size());
+      location->set_ordinal(ordinal);
+      std::ranges::sort(*entry.mutable_locations(), {}, &Location::file);
+      writes.push_back(notes_->WriteOf(Note::kChunk, chunk.digest(), entry));
+    }
+    ++ordinal;
+  }
+  pb::KnownFile known;
+  known.set_size(size);
+  known.set_seen_millis(clock_->WallNanos() / 1'000'000);
+  known.set_key_id(key.id());
+  known.set_file_key(std::move(file.file_key));
+  known.set_writer(key.writer());
+  known.set_millis(file.trailer.millis());
+  known.set_chunk_count(ordinal);
+  if (file.trailer.has_batch()) {
+    pb::Batch& batch = *known.mutable_batch() = std::move(*file.trailer.mutable_batch());
+    for (auto* const items : {batch.mutable_replies(), batch.mutable_pages()}) {
+      for (pb::Item& item : *items) {
+        item.set_file(item.file().empty() ? file.path : item.file());
+      }
+    }
+  }
+  return Put(file.path, std::move(known), std::move(writes));
+}
+
+Status Catalog::Forget(const std::string& path) {
+  KVFS_RETURN_IF_ERROR(
+      notes_->Apply({replication::WriteOf(notes_->KeyOf(Note::kFile, path), std::nullopt)}));
+  const std::lock_guard lock(mutex_);
+  files_.erase(path);
+  return Status::Ok();
+}
+
+Status Catalog::MarkRetired(const std::string& path) {
+  const auto found = files_.find(path);
+  if (found == files_.end() || found->second.is_retired()) {
+    return Status::Ok();
+  }
+  pb::KnownFile file = found->second;
+  file.set_is_retired(true);
+  ++setbacks_;
+  return Put(path, std::move(file));
+}
+
+Status Catalog::MarkDamaged(const std::string& path) {
+  const auto found = files_.find(path);
+  if (found == files_.end() || found->second.is_damaged()) {
+    return Status::Ok();
+  }
+  pb::KnownFile file = found->second;
+  file.set_is_damaged(true);
+  ++setbacks_;
+  ++losses_;
+  return Put(path, std::move(file));
+}
+
+Status Catalog::PruneIndex() {
+  constexpr size_t kEntriesPerBatch = 1024;
+  const auto rows = notes_->Scan(Note::kChunk);
+  while (rows->Valid()) {
+    std::vector<replication::StoreWrite> writes;
+    for (; rows->Valid() && writes.size() < kEntriesPerBatch; rows->Next()) {
+      pb::Locations entry;
+      const auto is_known = [this](const Location& one) { return files_.contains(one.file()); };
+      if (!entry.ParseFromString(Bytes(rows->value())) ||
+          std::ranges::none_of(entry.locations(), is_known)) {
+        writes.push_back(replication::WriteOf(Bytes(rows->key()), std::nullopt));
+      }
+    }
+    KVFS_RETURN_IF_ERROR(notes_->Apply(std::move(writes)));
+  }
+  return rows->status();
+}
+
+// ---- Following the vault ----
+
+Task<Result<Catalog::Listing>> Catalog::List(std::string directory) {
+  const Result<std::vector<Listed>> listed = co_await storage_->List(directory);
+  Listing listing;
+  if (listed.status().code() == Code::kNotFound) {
+    // A disk that was pulled has lost nothing.
+    const Result<Bytes> root = co_await storage_->Read(kRootPath, 0, 1);
+    KVFS_CO_RETURN_IF_ERROR(root.status());
+    co_return listing;
+  }
+  KVFS_CO_RETURN_IF_ERROR(listed.status());
+  for (const Listed& file : *listed) {
+    if (IsFileName(file.name)) {
+      listing[directory + "/" + file.name] = file.size;
+    }
+  }
+  co_return listing;
+}
+
+Task<Result<std::optional<Bytes>>> Catalog::ReadTail(std::string path, uint64_t size) {
+  constexpr uint64_t kUsualTailBytes = 16U << 10;
+  const uint64_t guess = std::min(size, kUsualTailBytes);
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes end, co_await storage_->Read(path, size - guess, guess));
+  const std::optional<uint64_t> wanted = TailBytes(end);
+  if (!wanted.has_value() || *wanted > size) {
+    co_return std::optional<Bytes>();
+  }
+  if (*wanted > end.size()) {
+    KVFS_CO_ASSIGN_OR_RETURN(end, co_await storage_->Read(path, size - *wanted, *wanted));
+  }
+  end.erase(0, end.size() - std::min<uint64_t>(end.size(), *wanted));
+  co_return KeyIdOf(path, end).has_value() ? std::optional(std::move(end)) : std::nullopt;
+}
+
+Task<Result<bool>> Catalog::ReadTrailer(std::string path, pb::Trailer* trailer) {
+  const pb::KnownFile& known = files_.at(path);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto tail, co_await ReadTail(path, known.size()));
+  const pb::Key* const key = keyring_->Find(known.key_id());
+  if (!tail.has_value() || key == nullptr) {
+    co_return false;
+  }
+  Result<DataFile> file = OpenTail(path, known.size(), *tail, *key);
+  if (file.ok()) {
+    *trailer = std::move(file->trailer);
+  }
+  co_return file.ok();
+}
+
+Task<Status> Catalog::Learn(const Listing* listing) {
+  if (std::exchange(refused_at_, keyring_->version()) != keyring_->version()) {
+    refused_.clear();
+  }
+  for (const auto& [path, size] : *listing) {
+    const auto known = files_.find(path);
+    const bool is_known = known != files_.end() && known->second.size() == size;
+    // A torn file may be one that is still arriving.
+    if ((is_known && !known->second.is_torn()) ||
+        (refused_.contains(path) && refused_[path] == size)) {
+      continue;
+    }
+    const auto tail = co_await ReadTail(path, size);
+    if (tail.status().code() == Code::kNotFound) {
+      continue;  // another machine has just freed it
+    }
+    KVFS_CO_RETURN_IF_ERROR(tail.status());
+    if (known != files_.end() && IsReliable(known->second)) {
+      ++setbacks_;
+      ++losses_;
+    }
+    if (!tail->has_value()) {
+      pb::KnownFile torn;
+      torn.set_size(size);
+      torn.set_seen_millis(clock_->WallNanos() / 1'000'000);
+      torn.set_is_torn(true);
+      if (!is_known) {
+        KVFS_CO_RETURN_IF_ERROR(Put(path, std::move(torn)));
+      }
+      continue;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const pb::Key* const key,
+                             keyring_->Accept(*KeyIdOf(path, **tail), path));
+    Result<DataFile> file = key != nullptr ? OpenTail(path, size, **tail, *key)
+                                           : Status::NotFound("the file's key is unknown");
+    if (file.ok()) {
+      are_packs_outdated_ |=
+          !file->trailer.batch().packs().empty() || !file->trailer.batch().retired().empty();
+      KVFS_CO_RETURN_IF_ERROR(Add(std::move(*file), size, *key));
+      continue;
+    }
+    refused_[path] = size;
+    if (known != files_.end()) {
+      KVFS_CO_RETURN_IF_ERROR(Forget(path));
+    }
+  }
+  co_return Status::Ok();
+}
+
+Status Catalog::ForgetUnlisted(const std::string& directory, const Listing& listing) {
+  std::vector<std::string> gone;
+  for (const auto& [path, file] : files_) {
+    if (path.starts_with(directory) && !listing.contains(path)) {
+      gone.push_back(path);
+      setbacks_ += IsReliable(file) ? 1 : 0;
+      losses_ += IsReliable(file) ? 1 : 0;
+    }
+  }
+  for (const std::string& path : gone) {
+    are_packs_outdated_ = true;
+    KVFS_RETURN_IF_ERROR(Forget(path));
+  }
+  return Status::Ok();
+}
+
+Status Catalog::FollowBatches() {
+  std::vector<std::string> retired;
+  std::vector<std::string> damaged;
+  for (const auto& [path, file] : files_) {
+    retired.insert(retired.end(), file.batch().retired().begin(), file.batch().retired().end());
+    damaged.insert(damaged.end(), file.batch().damaged().begin(), file.batch().damaged().end());
+  }
+  for (const std::string& path : retired) {
+    KVFS_RETURN_IF_ERROR(MarkRetired(path));
+  }
+  for (const std::string& path : damaged) {
+    KVFS_RETURN_IF_ERROR(MarkDamaged(path));
+  }
+  return Status::Ok();
+}
+
+Task<Status> Catalog::Refresh(bool lists_packs, bool follows_batches) {
+  // The log first: a batch is written after its packs.
+  for (const std::string directory : {kLogDirectory, kPacksDirectory}) {
+    if (directory == kPacksDirectory && !lists_packs && !are_packs_outdated_) {
+      co_return Status::Ok();
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const Listing listing, co_await List(directory));
+    const Status learnt = co_await Learn(&listing);
+    KVFS_CO_RETURN_IF_ERROR(learnt);
+    if (follows_batches) {  // before the next, or a freed file would count as lost
+      KVFS_CO_RETURN_IF_ERROR(FollowBatches());
+    }
+    KVFS_CO_RETURN_IF_ERROR(ForgetUnlisted(directory, listing));
+  }
+  are_packs_outdated_ = false;
+  co_return Status::Ok();
+}
+
+// ---- For readers ----
+
+Result<Catalog::Copies> Catalog::Locate(ByteView chunk) const {
+  KVFS_ASSIGN_OR_RETURN(const auto entry, notes_->Get<pb::Locations>(Note::kChunk, chunk));
+  Copies copies;
+  const std::lock_guard lock(mutex_);
+  for (const bool wants_reliable : {true, false}) {
+    for (const Location& location : entry.locations()) {
+      const auto file = files_.find(location.file());
+      if (file != files_.end() && !file->second.is_torn() &&
+          IsReliable(file->second) == wants_reliable) {
+        copies.all.push_back(location);
+        copies.is_reliable |= wants_reliable;
+      }
+    }
+  }
+  return copies;
+}
+
+std::optional<Bytes> Catalog::SealOf(const std::string& path) const {
+  const std::lock_guard lock(mutex_);
+  const auto file = files_.find(path);
+  if (file == files_.end() || file->second.is_torn()) {
+    return std::nullopt;
+  }
+  return file->second.file_key();
+}
+
+}  // namespace kvfs::journal::vault

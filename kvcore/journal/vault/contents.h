@@ -1,0 +1,52 @@
+// What follows from the files of a vault: which batches count, which records it has, and which
+// files may go (doc/design/vault.md). Pure functions.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "kvcore/env/message_bus.h"
+#include "kvcore/journal/log/frontier.h"
+#include "kvcore/proto/vault.pb.h"
+
+namespace kvfs::journal::vault {
+
+using Files = std::map<std::string, pb::KnownFile>;  // by path
+using CountList = google::protobuf::RepeatedPtrField<replication::pb::BranchCount>;
+
+// Whether a writer may rely on the file's chunks.
+inline bool IsReliable(const pb::KnownFile& file) {
+  return !file.is_torn() && !file.is_retired() && !file.is_damaged();
+}
+inline bool IsCheckpoint(const pb::Batch& batch) { return !batch.pages().empty(); }
+
+Frontier RecordsOf(const pb::Batch& batch);
+Frontier BaseOf(const pb::Batch& batch);
+Frontier FloorOf(const pb::Batch& batch);
+// Sets the three. `records` covers the others.
+void SetFrontiers(const Frontier& records, const Frontier& base, const Frontier& floor,
+                  pb::Batch* batch);
+
+struct Contents {
+  std::vector<std::string> batches;  // the log files that count, by time
+  // A checkpoint, and then the batches that add to it, in an order in which they apply. It is empty
+  // if the vault has no tree.
+  std::vector<std::string> chain;
+  Frontier records;                           // of the chain
+  std::map<env::NodeId, std::string> latest;  // the last batch of each writer
+};
+
+// A writer's last batch counts only once all its packs are visible, unless `takes_incomplete`.
+Contents Summarize(const Files& files, bool takes_incomplete = false);
+
+// Returns the files that a checkpoint has retired and that are still there, packs first. It leaves
+// out a pack with messages of a batch that stays.
+std::vector<std::string> DoomedBy(const pb::Batch& checkpoint, const Files& files);
+// Returns the users that may still need them.
+std::set<env::NodeId> AwaitedFor(const pb::Batch& checkpoint, const std::set<env::NodeId>& users,
+                                 const Files& files, const Contents& contents,
+                                 const Frontier& applied);
+
+}  // namespace kvfs::journal::vault

@@ -1,0 +1,130 @@
+#include "kvcore/journal/vault/data_file.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "kvcore/base/coding.h"
+#include "kvcore/journal/vault/crypto.h"
+#include "kvcore/journal/vault/keys_file.h"
+#include "kvcore/model/wire_compression.h"
+
+namespace kvfs::journal::vault {
+namespace {
+
+constexpr size_t kFileSaltBytes = 16;
+constexpr size_t kFooterBytes = kKeyIdBytes + kFileSaltBytes + sizeof(uint32_t) + kSignatureBytes;
+constexpr size_t kPaddingUnit = 4096;
+constexpr char kPlainItem = 0;
+constexpr char kCompressedItem = 1;
+
+bool IsBounded(const pb::Item& item) {
+  return item.digest().size() == kKeyBytes && item.size() <= kMaxItemBytes &&
+         item.offset() <= UINT32_MAX;
+}
+
+}  // namespace
+
+DataFileBuilder::DataFileBuilder(WritingKey key, env::Random* random)
+    : key_(std::move(key)),
+      salt_(DrawBytes(random, kFileSaltBytes)),
+      file_key_(Derive(key_.key.secret(), "file", salt_)) {}
+
+// Each file has a key of its own, so an offset is a nonce that never repeats.
+pb::Item DataFileBuilder::Add(ByteView digest, ByteView plain) {
+  const Bytes frame = replication::Compress(plain, {}, replication::Effort::kLow);
+  const Bytes stored =
+      frame.size() < plain.size() ? kCompressedItem + frame : Bytes(1, kPlainItem).append(plain);
+  pb::Item item;
+  item.set_digest(Bytes(digest));
+  item.set_offset(content_.size());
+  Seal(file_key_, item.offset(), stored, &content_);
+  item.set_size(static_cast<uint32_t>(content_.size() - item.offset()));
+  return item;
+}
+
+void DataFileBuilder::AddChunk(ByteView id, ByteView data) {
+  *trailer_.add_chunks() = Add(id, data);
+}
+
+pb::Item DataFileBuilder::AddMessage(ByteView message) { return Add(DigestOf(message), message); }
+
+DataFile DataFileBuilder::Finish(int64_t millis, std::optional<pb::Batch> batch, Bytes* content) {
+  trailer_.set_millis(millis);
+  if (batch.has_value()) {
+    *trailer_.mutable_batch() = std::move(*batch);
+  }
+  const size_t start = content_.size();
+  Bytes plain;
+  PutLengthPrefixed(&plain, trailer_.SerializeAsString());
+  const size_t unpadded = start + plain.size() + kTagBytes + kFooterBytes;
+  plain.append((kPaddingUnit - unpadded % kPaddingUnit) % kPaddingUnit, '\0');
+  Seal(file_key_, start, plain, &content_);
+  content_ += key_.key.id() + salt_;
+  PutFixed32(&content_, static_cast<uint32_t>(plain.size() + kTagBytes));
+  content_ += Sign(key_.signing_seed, ByteView(content_).substr(start));
+  std::string path = PathOf(trailer_.has_batch() ? kLogDirectory : kPacksDirectory,
+                            ByteView(content_).substr(start));
+  *content = std::move(content_);
+  return {std::move(path), std::move(file_key_), std::move(trailer_)};
+}
+
+std::optional<uint64_t> TailBytes(ByteView end) {
+  if (end.size() < kFooterBytes) {
+    return std::nullopt;
+  }
+  const uint32_t size = DecodeFixed32(end.data() + end.size() - kSignatureBytes - sizeof(uint32_t));
+  return size <= kMaxItemBytes ? std::optional(size + kFooterBytes) : std::nullopt;
+}
+
+std::optional<Bytes> KeyIdOf(const std::string& path, ByteView tail) {
+  if (TailBytes(tail) != tail.size() || PathOf(path.substr(0, path.find('/')), tail) != path) {
+    return std::nullopt;
+  }
+  return Bytes(tail.substr(tail.size() - kFooterBytes, kKeyIdBytes));
+}
+
+Result<DataFile> OpenTail(const std::string& path, uint64_t file_size, ByteView tail,
+                          const pb::Key& key) {
+  const Status forged = Status::Corruption(path + " was not written by one of the machines");
+  const size_t signed_bytes = tail.size() - kSignatureBytes;
+  if (!Verify(key.verifier(), tail.substr(0, signed_bytes), tail.substr(signed_bytes))) {
+    return forged;
+  }
+  const size_t footer = tail.size() - kFooterBytes;
+  DataFile file{path,
+                Derive(key.secret(), "file", tail.substr(footer + kKeyIdBytes, kFileSaltBytes)),
+                {}};
+  const std::optional<Bytes> plain =
+      Unseal(file.file_key, file_size - tail.size(), tail.substr(0, footer));
+  ByteView rest = plain.has_value() ? ByteView(*plain) : ByteView();
+  ByteView message;
+  if (!GetLengthPrefixed(&rest, &message) || !file.trailer.ParseFromString(Bytes(message))) {
+    return forged;
+  }
+  const pb::Batch& batch = file.trailer.batch();
+  if (file.trailer.has_batch() != path.starts_with(kLogDirectory) ||
+      !std::ranges::all_of(file.trailer.chunks(), IsBounded) ||
+      !std::ranges::all_of(batch.replies(), IsBounded) ||
+      !std::ranges::all_of(batch.pages(), IsBounded)) {
+    return forged;
+  }
+  return file;
+}
+
+Result<Bytes> OpenItem(ByteView file_key, const pb::Item& item, ByteView sealed) {
+  const Status altered = Status::Corruption(item.file() + " of the vault was altered");
+  std::optional<Bytes> stored = Unseal(file_key, item.offset(), sealed);
+  if (!stored.has_value() || stored->empty()) {
+    return altered;
+  }
+  Result<Bytes> plain = stored->front() == kCompressedItem
+                            ? replication::Decompress(ByteView(*stored).substr(1), kMaxItemBytes)
+                            : Result<Bytes>(std::move(stored->erase(0, 1)));
+  // A removed machine knows the file's key, but cannot sign other digests.
+  if (!plain.ok() || DigestOf(*plain) != item.digest()) {
+    return altered;
+  }
+  return plain;
+}
+
+}  // namespace kvfs::journal::vault

@@ -1,0 +1,50 @@
+// ItemReader: reads chunks and messages from a vault. It reads whole windows of files and keeps the
+// latest, since neighbours are usually wanted next. Thread-safe.
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "kvcore/env/async_mutex.h"
+#include "kvcore/journal/vault/catalog.h"
+#include "kvcore/proto/journal.pb.h"
+
+namespace kvfs::journal::vault {
+
+class ItemReader {
+ public:
+  ItemReader(Storage* storage, const Catalog* catalog, env::Scheduler* scheduler)
+      : storage_(storage), catalog_(catalog), fetching_(scheduler) {}
+
+  // All fail with kCorruption if the vault has altered the bytes.
+  Task<Result<Bytes>> Read(pb::Item item);
+  Task<Result<journal::pb::FetchReply>> ReadReply(pb::Item item);
+  // Fails with kNotFound if the vault has no such chunk.
+  Task<Result<Bytes>> ReadChunk(Bytes id);
+
+  // Returns the files in which it has met damage since the last call.
+  std::set<std::string> TakeDamaged();
+  void DropWindows();
+
+ private:
+  using WindowId = std::pair<std::string, uint64_t>;
+  using Window = std::shared_ptr<const Bytes>;
+
+  Window FindWindow(const WindowId& id);
+  Task<Result<Window>> FetchWindow(WindowId id);
+
+  Storage* const storage_;
+  const Catalog* const catalog_;
+  env::AsyncMutex fetching_;  // so that concurrent readers fetch a window once
+
+  std::mutex mutex_;                                // guards the rest
+  std::list<std::pair<WindowId, Window>> windows_;  // the latest first
+  std::set<std::string> damaged_;
+};
+
+}  // namespace kvfs::journal::vault

@@ -1,0 +1,102 @@
+// Keyring: the keys of one vault that this machine, or the phrase, knows. It reads and writes the
+// files in keys/, and decides whose files count (doc/design/vault.md). One task uses it.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "kvcore/env/clock.h"
+#include "kvcore/journal/vault/data_file.h"
+#include "kvcore/journal/vault/keys_file.h"
+#include "kvcore/journal/vault/membership.h"
+#include "kvcore/journal/vault/notes.h"
+#include "kvcore/journal/vault/storage.h"
+
+namespace kvfs::journal::vault {
+
+class Keyring {
+ public:
+  struct Parts {
+    env::NodeId self = 0;  // 0 for the phrase, which only reads
+    Bytes secret;
+    Bytes root;
+    Storage* storage = nullptr;
+    const Notes* notes = nullptr;
+    Membership* membership = nullptr;
+    env::Clock* clock = nullptr;
+    env::Random* random = nullptr;
+  };
+  // The paths of the files that count, each with the id of its key.
+  using FileKeys = std::map<std::string, Bytes>;
+
+  explicit Keyring(Parts parts) : parts_(std::move(parts)) {}
+
+  Status Load();
+  // Begins the keyring of a new vault.
+  Status Found(Bytes phrase_key);
+  bool is_founded() const { return !state_.phrase_key().empty(); }
+
+  // Takes in the new keys files and their rosters. Fails with kConflict if machines have removed
+  // each other, or one has removed this one.
+  Task<Status> Read();
+  // Reads the files again that it has read before.
+  Task<Status> Verify();
+  // Writes again the files that these two have found altered or gone, and returns their number.
+  Task<Result<uint64_t>> Restore();
+
+  // Whether the writing key is for exactly the present members, who have all other keys too.
+  Result<bool> IsPublished() const;
+  // Draws a new writing key, and writes a keys file.
+  Task<Status> Publish(FileKeys files, bool has_left);
+  WritingKey writing_key() const;
+
+  // Returns the key if the file may count. This is the one place where a writer is accepted.
+  Result<const pb::Key*> Accept(ByteView key_id, const std::string& path) const;
+  // Returns null if the key is unknown.
+  const pb::Key* Find(ByteView key_id) const;
+  // Changes whenever Accept() may accept more.
+  uint64_t version() const { return version_; }
+
+  Result<Machines> machines() const { return parts_.membership->With({}); }
+  // Returns the members that write to the vault.
+  Result<std::set<env::NodeId>> Users() const;
+  // Whether one of the listed files is known to be this vault's.
+  bool KeepsAnyOf(const std::vector<Listed>& keys_files) const;
+  // Whether a machine may use the vault of which this one knows nothing yet.
+  bool has_strangers() const;
+
+ private:
+  struct Candidate {
+    std::string path;
+    env::NodeId sender = 0;
+    const pb::Keys* keys = nullptr;
+  };
+
+  Task<Status> Fetch(std::string path, uint64_t size);
+  // Returns the unread files of members, each sender's in the order of writing.
+  Result<std::vector<Candidate>> Candidates() const;
+  // Returns the first file of a sender that no other sender removes.
+  Result<Candidate> Choose(const std::vector<Candidate>& candidates) const;
+  Task<Status> Take(Candidate file);
+  Status CheckIsNotRemoved() const;
+  Bytes RosterDigest() const;
+  Status Save() { return parts_.notes->Put(Note::kKeyring, {}, state_); }
+
+  struct Fetched {
+    Bytes content;  // empty if it is torn
+    uint64_t size = 0;
+    std::optional<OpenedKeys> opened;
+  };
+
+  const Parts parts_;
+  pb::Keyring state_;
+  std::set<std::string> accepted_;          // as in state_
+  std::map<std::string, uint64_t> listed_;  // with the size
+  std::map<std::string, Fetched> unread_;   // of those
+  uint64_t version_ = 0;
+};
+
+}  // namespace kvfs::journal::vault

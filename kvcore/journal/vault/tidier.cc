@@ -1,0 +1,258 @@
+#include "kvcore/journal/vault/tidier.h"
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+#include "kvcore/journal/vault/tree_walk.h"
+#include "kvcore/journal/vault/uploader.h"
+
+namespace kvfs::journal::vault {
+namespace {
+
+uint64_t TreeBytesOf(const pb::Batch& checkpoint) {
+  uint64_t bytes = 0;
+  for (const auto* const items : {&checkpoint.pages(), &checkpoint.replies()}) {
+    for (const pb::Item& item : *items) {
+      bytes += item.size();
+    }
+  }
+  return bytes;
+}
+
+// Each visit lists the log, and each checkpoint costs a tree.
+bool IsLogTooLong(size_t batches, uint64_t tree_bytes) {
+  constexpr uint64_t kTreeBytesPerBatch = 32U << 10;
+  return batches > std::clamp<uint64_t>(tree_bytes / kTreeBytesPerBatch, 128, 2048);
+}
+
+}  // namespace
+
+// ---- Retiring ----
+
+// The result only guides the choice: the upload that follows walks the tree again.
+Task<Result<Tidier::LiveBytes>> Tidier::CountLiveBytes() {
+  Journal* const journal = host_->shared.journal;
+  LiveBytes live;
+  std::map<std::string, std::vector<bool>> counted;  // files may share a chunk
+  const VisitChunk count = [&](client::ChunkDrop chunk) -> Task<Result<Bytes>> {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto copies, archive_->catalog.Locate(AsBytes(chunk.id)));
+    if (copies.is_reliable) {
+      const Location& first = copies.all.front();
+      std::vector<bool>& flags = counted[first.file()];
+      flags.resize(std::max<size_t>(flags.size(), first.ordinal() + 1));
+      live[first.file()] += flags[first.ordinal()] ? 0 : first.size();
+      flags[first.ordinal()] = true;
+    }
+    if (chunk.ref.level == 0) {
+      co_return Bytes();
+    }
+    const Result<Bytes> node = journal->store()->Get(replication::ChunkDataKey(chunk.id));
+    co_return node.ok() ? *node : Bytes();
+  };
+  const VisitFile visit = [&](client::ChunkRef file) -> Task<Status> {
+    if (host_->shared.is_closing()) {
+      co_return Status::Unavailable("the node is stopping");
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(
+        auto tops, journal->tree()->TopChunks(file, client::TreeRules::Kept::kUnlessDeleted));
+    co_return co_await ForEachChunk(std::move(tops), journal->tree()->rules(), &count);
+  };
+  const Status walked = co_await ForEachFile(journal->store(), journal->tree()->rules(),
+                                             host_->shared.scheduler, &visit);
+  KVFS_CO_RETURN_IF_ERROR(walked);
+  co_return live;
+}
+
+Result<std::vector<std::string>> Tidier::ChooseRetired(const Contents& contents,
+                                                       const LiveBytes& live) const {
+  const Files& files = archive_->catalog.files();
+  const Frontier applied = host_->shared.journal->extent().applied;
+  KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  std::vector<std::string> retired;
+  for (const auto& [path, file] : files) {
+    if (file.has_batch()) {
+      if (CoversAll(applied, RecordsOf(file.batch()))) {
+        retired.push_back(path);
+      }
+      continue;
+    }
+    // Such a pack may belong to an upload that is under way, or will go on.
+    const auto latest = contents.latest.find(file.writer());
+    const bool is_recent =
+        file.writer() != host_->shared.self() && users.contains(file.writer()) &&
+        (latest == contents.latest.end() || files.at(latest->second).millis() < file.millis());
+    const uint64_t live_bytes = live.contains(path) ? live.at(path) : 0;
+    const bool is_sparse = live_bytes < file.size() / 4 * 3;
+    if (!file.is_torn() && (!IsReliable(file) || (is_sparse && !is_recent))) {
+      retired.push_back(path);
+    }
+  }
+  return retired;
+}
+
+Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, bool is_eager,
+                                          pb::Upkeep* upkeep) {
+  const Files& files = archive_->catalog.files();
+  const Journal* const journal = host_->shared.journal;
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, StoresRecordsAfter(*journal, contents->records));
+  const bool is_needed = contents->chain.empty() || !has_records;
+  const bool is_freeing = std::ranges::any_of(contents->batches, [&](const std::string& path) {
+    return !DoomedBy(files.at(path).batch(), files).empty();
+  });
+  if (!is_needed && is_freeing) {  // another checkpoint would only wait too
+    co_return false;
+  }
+  const uint64_t tree_bytes = is_needed ? 0 : TreeBytesOf(files.at(contents->chain[0]).batch());
+  const bool is_long = IsLogTooLong(contents->batches.size(), tree_bytes);
+  const int64_t now = archive_->NowMillis();
+  const bool is_surveyed =
+      now >= upkeep->survey_millis() && now - upkeep->survey_millis() < kDayMillis;
+  if (!is_needed && !is_long && !is_eager && is_surveyed) {
+    co_return false;
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(LiveBytes live, co_await CountLiveBytes());
+  upkeep->set_survey_millis(now);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto retired, ChooseRetired(*contents, live));
+  uint64_t all_live = 0;
+  for (const uint64_t bytes : live | std::views::values) {
+    all_live += bytes;
+  }
+  uint64_t gain = 0;
+  bool has_unreliable = false;
+  for (const std::string& path : retired) {
+    gain += files.at(path).size() - std::min(files.at(path).size(), live[path]);
+    has_unreliable |= !IsReliable(files.at(path));
+  }
+  // The gain includes the tree that is written anew, and the padding of a few reports.
+  const uint64_t least_gain = (64U << 10) + (is_eager ? tree_bytes : 3 * tree_bytes + all_live / 16);
+  if (!is_needed && !is_long && !has_unreliable && gain < least_gain) {
+    co_return false;
+  }
+  for (const std::string& path : retired) {
+    KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkRetired(path));
+  }
+  co_return true;
+}
+
+// ---- Deleting ----
+
+Result<std::set<env::NodeId>> Tidier::Awaited(const Contents& contents) const {
+  const Files& files = archive_->catalog.files();
+  const Frontier applied = host_->shared.journal->extent().applied;
+  KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  std::set<env::NodeId> awaited;
+  for (const std::string& path : contents.batches) {
+    if (const pb::Batch& batch = files.at(path).batch(); !DoomedBy(batch, files).empty()) {
+      awaited.merge(AwaitedFor(batch, users, files, contents, applied));
+    }
+  }
+  return awaited;
+}
+
+Task<Status> Tidier::DeleteFiles(std::vector<std::string> paths) {
+  for (const std::string& path : paths) {
+    const Status deleted = co_await archive_->storage->Delete(path);
+    KVFS_CO_RETURN_IF_ERROR(deleted);
+    KVFS_CO_RETURN_IF_ERROR(archive_->catalog.Forget(path));
+  }
+  co_return Status::Ok();
+}
+
+Task<Status> Tidier::DeleteRetiredBy(std::string checkpoint, const Contents* contents) {
+  const Files& files = archive_->catalog.files();
+  const pb::Batch batch = files.at(checkpoint).batch();
+  // A new user writes its keys before it lists the log. So it has seen this checkpoint, or is seen
+  // now.
+  const Status read = co_await archive_->keyring.Read();
+  KVFS_CO_RETURN_IF_ERROR(read);
+  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  if (archive_->keyring.has_strangers() ||
+      !AwaitedFor(batch, users, files, *contents, host_->shared.journal->extent().applied)
+           .empty()) {
+    co_return Status::Ok();
+  }
+  archive_->reader.DropWindows();
+  pb::Trailer trailer;
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_trailer,
+                           co_await archive_->catalog.ReadTrailer(checkpoint, &trailer));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_tree, co_await CanRead(checkpoint, batch.pages()));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, co_await CanRead(checkpoint, batch.replies()));
+  if (!has_trailer || !has_tree || !has_records) {
+    KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkDamaged(checkpoint));
+    co_return Status::Busy(checkpoint + " of the vault was altered");
+  }
+  const Status deleted = co_await DeleteFiles(DoomedBy(batch, files));
+  KVFS_CO_RETURN_IF_ERROR(deleted);
+  co_return archive_->catalog.PruneIndex();
+}
+
+Task<Status> Tidier::Delete(const Contents* contents, bool is_eager) {
+  const Files& files = archive_->catalog.files();
+  const auto is_old = [&](const pb::KnownFile& file) {
+    return archive_->NowMillis() - file.seen_millis() >= kDayMillis;
+  };
+  std::vector<std::string> torn;
+  for (const auto& [path, file] : files) {
+    if (file.is_torn() && is_old(file)) {  // never eagerly: it may be another's upload
+      torn.push_back(path);
+    }
+  }
+  const Status deleted = co_await DeleteFiles(std::move(torn));
+  KVFS_CO_RETURN_IF_ERROR(deleted);
+
+  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  const Frontier applied = host_->shared.journal->extent().applied;
+  for (const std::string& path : contents->batches | std::views::reverse) {
+    const pb::KnownFile& file = files.at(path);
+    if ((is_eager || is_old(file)) && !DoomedBy(file.batch(), files).empty() &&
+        AwaitedFor(file.batch(), users, files, *contents, applied).empty()) {
+      co_return co_await DeleteRetiredBy(path, contents);  // only one: it outdates `contents`
+    }
+  }
+  co_return Status::Ok();
+}
+
+// ---- Checking ----
+
+Task<Result<bool>> Tidier::CanRead(std::string path,
+                                   google::protobuf::RepeatedPtrField<pb::Item> items) {
+  for (pb::Item& item : items) {
+    item.set_file(item.file().empty() ? path : item.file());
+    const Result<Bytes> read = co_await archive_->reader.Read(item);
+    if (read.status().code() == Code::kCorruption) {
+      co_return false;
+    }
+    KVFS_CO_RETURN_IF_ERROR(read.status());
+  }
+  co_return true;
+}
+
+Task<Status> Tidier::Check() {
+  archive_->reader.DropWindows();
+  std::vector<std::string> paths;
+  for (const auto& [path, file] : archive_->catalog.files()) {
+    if (IsReliable(file)) {
+      paths.push_back(path);
+    }
+  }
+  for (const std::string& path : paths) {
+    pb::Trailer trailer;
+    KVFS_CO_ASSIGN_OR_RETURN(const bool has_trailer,
+                             co_await archive_->catalog.ReadTrailer(path, &trailer));
+    if (!has_trailer) {
+      KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkDamaged(path));
+    }
+    auto items = trailer.chunks();
+    items.MergeFrom(trailer.batch().replies());
+    items.MergeFrom(trailer.batch().pages());
+    // The reader notes which file is damaged. The catalog knows of those that are gone.
+    const Result<bool> read = co_await CanRead(path, std::move(items));
+    if (read.status().code() != Code::kNotFound) {
+      KVFS_CO_RETURN_IF_ERROR(read.status());
+    }
+  }
+  co_return Status::Ok();
+}
+
+}  // namespace kvfs::journal::vault

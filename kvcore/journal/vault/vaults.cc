@@ -1,0 +1,285 @@
+#include "kvcore/journal/vault/vaults.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "kvcore/journal/vault/phrase.h"
+
+namespace kvfs::journal::vault {
+namespace {
+
+constexpr env::JobKind kVaultJob{"vault", "sync with a vault"};
+
+Bytes AttachmentKey(ByteView vault_id) {
+  return replication::NodeLocalKey(Bytes("vaults/").append(vault_id));
+}
+
+}  // namespace
+
+// ---- Life cycle ----
+
+Result<std::unique_ptr<Visitor>> Vaults::NewVisitor(pb::Attachment attachment) const {
+  KVFS_ASSIGN_OR_RETURN(auto storage, host_.options.open(attachment.place()));
+  auto visitor = std::make_unique<Visitor>(&host_, std::move(attachment), std::move(storage));
+  KVFS_RETURN_IF_ERROR(visitor->Load());
+  return visitor;
+}
+
+Status Vaults::Load() {
+  if (!host_.options.open || host_.membership == nullptr) {
+    return Status::Ok();
+  }
+  const Bytes prefix = AttachmentKey({});
+  const auto rows = host_.shared.journal->store()->Scan(prefix, replication::PrefixEnd(prefix));
+  for (; rows->Valid(); rows->Next()) {
+    KVFS_ASSIGN_OR_RETURN(auto attachment, ParseMessage<pb::Attachment>(Bytes(rows->value())));
+    KVFS_ASSIGN_OR_RETURN(auto visitor, NewVisitor(std::move(attachment)));
+    Adopt(std::move(visitor));
+  }
+  return rows->status();
+}
+
+void Vaults::Adopt(std::unique_ptr<Visitor> visitor) {
+  const auto loop = std::make_shared<VisitLoop>(&host_, std::move(visitor), [this] {
+    ReportFailures();
+    host_.shared.changed->Notify();  // the pruner may have waited for the upload
+  });
+  const std::lock_guard lock(mutex_);
+  loops_.push_back(loop);
+  loop->SetPaused(is_paused_);
+  if (is_started_) {
+    loop->Start();
+  }
+}
+
+Task<void> Vaults::Dismiss(Loop loop) {
+  co_await loop->Stop();
+  const std::lock_guard lock(mutex_);
+  std::erase(loops_, loop);
+}
+
+void Vaults::Start() {
+  const std::lock_guard lock(mutex_);
+  is_started_ = true;
+  for (const Loop& loop : loops_) {
+    loop->Start();
+  }
+}
+
+Task<void> Vaults::Close() {
+  const auto guard = co_await changing_.Lock();
+  for (const Loop& loop : loops()) {
+    co_await loop->Stop();
+  }
+}
+
+void Vaults::SetPaused(bool is_paused) {
+  const std::lock_guard lock(mutex_);
+  is_paused_ = is_paused;
+  for (const Loop& loop : loops_) {
+    loop->SetPaused(is_paused);
+  }
+}
+
+std::vector<Vaults::Loop> Vaults::loops() const {
+  const std::lock_guard lock(mutex_);
+  return loops_;
+}
+
+Vaults::Loop Vaults::FindLoop(const std::string& place) const {
+  for (const Loop& loop : loops()) {
+    if (loop->visitor()->attachment().place() == place) {
+      return loop;
+    }
+  }
+  return nullptr;
+}
+
+void Vaults::ReportFailures() const {
+  Status worst;
+  for (const Loop& loop : loops()) {
+    if (const Status failure = loop->failure(); !failure.ok()) {
+      env::KeepWorst(&worst, failure.Annotate(loop->visitor()->attachment().place()));
+    }
+  }
+  env::Job(host_.shared.jobs, kVaultJob).Report(worst, kRetryJobMicros);
+}
+
+// ---- Commands ----
+
+Task<Status> Vaults::Record(Bytes vault_id, std::optional<Bytes> attachment) {
+  constexpr size_t kNotesPerBatch = 1024;
+  replication::LocalStore* const store = host_.shared.journal->store();
+  const Notes notes(store, vault_id);
+  const bool erases = !attachment.has_value();
+  KVFS_CO_RETURN_IF_ERROR(
+      notes.Apply({replication::WriteOf(AttachmentKey(vault_id), std::move(attachment))}));
+  // From the last kind to the first, so that no file outlasts its entries in the index.
+  for (const Note note :
+       {Note::kUpkeep, Note::kKeyring, Note::kKeysFile, Note::kFile, Note::kChunk}) {
+    const auto rows = notes.Scan(note);
+    while (erases && rows->Valid()) {
+      std::vector<replication::StoreWrite> writes;
+      for (; rows->Valid() && writes.size() < kNotesPerBatch; rows->Next()) {
+        writes.push_back(replication::WriteOf(Bytes(rows->key()), std::nullopt));
+      }
+      KVFS_CO_RETURN_IF_ERROR(notes.Apply(std::move(writes)));
+    }
+    KVFS_CO_RETURN_IF_ERROR(rows->status());
+  }
+  co_return co_await store->Sync(store->LastPosition());
+}
+
+Task<Status> Vaults::Create(pb::Attachment attachment, Bytes phrase_secret) {
+  attachment.set_root(
+      MakeRoot(phrase_secret, {host_.shared.self(), attachment.own_key()}, host_.random));
+  const Bytes id = VaultIdOf(attachment.root());
+  KVFS_CO_ASSIGN_OR_RETURN(auto visitor, NewVisitor(attachment));
+  KVFS_CO_RETURN_IF_ERROR(
+      visitor->archive()->keyring.Found(PublicKeyOf(ReadingSecretOf(phrase_secret))));
+  // First, or a kill could leave a root that no machine knows.
+  Status status = co_await Record(id, attachment.SerializeAsString());
+  KVFS_CO_RETURN_IF_ERROR(status);
+  status = co_await visitor->CreateRoot();
+  if (status.ok()) {
+    Adopt(std::move(visitor));
+    co_return status;
+  }
+  if (status.code() == Code::kNoSpace) {
+    const Status deleted = co_await visitor->archive()->storage->Delete(kRootPath);
+    env::KeepWorst(&status, deleted);
+  }
+  const Status erased = co_await Record(id, std::nullopt);
+  env::KeepWorst(&status, erased);
+  co_return status;
+}
+
+Task<Status> Vaults::Attach(pb::Attachment attachment) {
+  KVFS_CO_RETURN_IF_ERROR(CheckRoot(attachment.root()));
+  const Bytes id = VaultIdOf(attachment.root());
+  // The vault has moved. One machine must not use it twice, or it would report for both.
+  for (const Loop& loop : loops()) {
+    if (loop->visitor()->attachment().root() == attachment.root()) {
+      co_await Dismiss(loop);
+    }
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto visitor, NewVisitor(attachment));
+  if (!visitor->archive()->keyring.is_founded()) {
+    const Status attached = co_await visitor->Attach();
+    KVFS_CO_RETURN_IF_ERROR(attached);
+  }
+  const Status recorded = co_await Record(id, attachment.SerializeAsString());
+  KVFS_CO_RETURN_IF_ERROR(recorded);
+  Adopt(std::move(visitor));
+  co_return Status::Ok();
+}
+
+Task<Status> Vaults::Add(std::string place, Bytes phrase_secret) {
+  const auto guard = co_await changing_.Lock();
+  if (!host_.options.open || host_.membership == nullptr) {
+    co_return Status::InvalidArgument("a vault needs a local-first mount with keys");
+  }
+  if (host_.shared.caches()) {
+    co_return ThinMachineError();
+  }
+  if (const std::lock_guard lock(mutex_); is_paused_ || host_.shared.is_closing()) {
+    co_return Status::Unavailable("sync is paused; run `kvfs resume` first");
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto storage, host_.options.open(place));
+  const Result<Bytes> root = co_await storage->Read(kRootPath, 0, kMaxRootBytes);
+  if (root.status().code() != Code::kNotFound) {
+    KVFS_CO_RETURN_IF_ERROR(root.status());
+  }
+  if (const Loop known = FindLoop(place); known != nullptr) {
+    if (!root.ok()) {
+      const Status created = co_await known->visitor()->CreateRoot();
+      KVFS_CO_RETURN_IF_ERROR(created);
+    }
+    known->Request(Depth::kList);
+    co_return Status::Ok();
+  }
+  pb::Attachment attachment;
+  attachment.set_place(place);
+  attachment.set_own_key(PublicKeyOf(host_.secret()));
+  if (root.ok() && phrase_secret.empty()) {
+    attachment.set_root(*root);
+    co_return co_await Attach(std::move(attachment));
+  }
+  if (root.ok() || phrase_secret.size() != kPhraseSecretBytes) {
+    co_return Status::Conflict("the place has changed meanwhile; run the command again");
+  }
+  co_return co_await Create(std::move(attachment), std::move(phrase_secret));
+}
+
+Task<Result<bool>> Vaults::Remove(std::string place) {
+  const auto guard = co_await changing_.Lock();
+  const Loop loop = FindLoop(place);
+  if (loop == nullptr) {
+    co_return Status::NotFound("this folder has no such vault; `kvfs status` lists them");
+  }
+  co_await Dismiss(loop);
+  ReportFailures();
+  // First: a machine that has said that it leaves must not write again.
+  const Status erased =
+      co_await Record(VaultIdOf(loop->visitor()->attachment().root()), std::nullopt);
+  KVFS_CO_RETURN_IF_ERROR(erased);
+  if (loop->visitor()->view().users.empty()) {
+    co_return true;
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    loop->visitor()->archive()->storage->SetSuspended(is_paused_);
+  }
+  const Status left = co_await loop->visitor()->Leave();
+  const Status cleaned =
+      co_await Record(VaultIdOf(loop->visitor()->attachment().root()), std::nullopt);
+  KVFS_CO_RETURN_IF_ERROR(cleaned);
+  co_return left.ok();
+}
+
+void Vaults::Request(Depth depth) {
+  for (const Loop& loop : loops()) {
+    loop->Request(depth);
+  }
+}
+
+std::vector<admin::VaultStatus> Vaults::Describe() const {
+  std::vector<admin::VaultStatus> all;
+  for (const Loop& loop : loops()) {
+    all.push_back(loop->Describe());
+  }
+  return all;
+}
+
+// ---- For the journal ----
+
+void Vaults::Touch(const std::vector<client::ChunkRef>& files) {
+  for (const Loop& loop : loops()) {
+    loop->visitor()->chunks()->Touch(files);
+  }
+}
+
+Frontier Vaults::Dispensable(Frontier records) const {
+  for (const Loop& loop : loops()) {
+    if (const std::optional<Frontier> limit = loop->visitor()->Dispensable()) {
+      records = Meet(records, *limit);
+    }
+  }
+  return records;
+}
+
+Task<Result<Bytes>> Vaults::ReadChunk(Bytes id) {
+  Status worst;
+  for (const Loop& loop : loops()) {
+    Result<Bytes> data = co_await loop->visitor()->archive()->reader.ReadChunk(id);
+    if (data.ok()) {
+      co_return data;
+    }
+    if (data.status().code() != Code::kNotFound && data.status().code() != Code::kCorruption) {
+      env::KeepWorst(&worst, data.status());
+    }
+  }
+  co_return worst.ok() ? Status::NotFound("no vault has the chunk") : worst;
+}
+
+}  // namespace kvfs::journal::vault
