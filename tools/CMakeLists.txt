@@ -1,6 +1,7 @@
 add_subdirectory(common)
 add_subdirectory(cluster)
 add_subdirectory(backup)
+add_subdirectory(vault)
 add_subdirectory(admin)
 add_subdirectory(import)
 add_subdirectory(observe)
@@ -8,7 +9,8 @@ add_subdirectory(kvfsd)
 add_subdirectory(mount_daemon)
 add_subdirectory(mount)
 
-add_executable(kvfs kvfs_main.cc kvfs_content_commands.cc kvfs_machine_commands.cc)
+add_executable(kvfs kvfs_main.cc kvfs_content_commands.cc kvfs_machine_commands.cc
+  kvfs_vault_commands.cc)
 target_link_libraries(kvfs PRIVATE kvfs_tools_mount CLI11::CLI11)
 add_executable(kvfs-admin kvfs_admin_main.cc)
 target_link_libraries(kvfs-admin PRIVATE kvfs_tools_admin CLI11::CLI11)

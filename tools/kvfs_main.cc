@@ -21,6 +21,7 @@
 #include "tools/import/import_command.h"
 #include "tools/kvfs_content_commands.h"
 #include "tools/kvfs_machine_commands.h"
+#include "tools/kvfs_vault_commands.h"
 #include "tools/mount/adopt_command.h"
 #include "tools/mount_daemon/pause.h"
 #include "tools/mount/enable_command.h"
@@ -662,6 +663,9 @@ int Main(int argc, char** argv) {
   TokensFlags tokens;
   actions[AddTokensCommand(&app, &tokens)] = [&] { return ExitCodeOf(TokensCommand(tokens)); };
   MachineCommands machine_commands(&app);
+  VaultFlags vault;
+  RecoverFlags recover;
+  AddVaultCommands(&app, &vault, &recover, &actions);
   AdminFlags status;
   bool watch = false;
   std::string reason;

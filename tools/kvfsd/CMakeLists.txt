@@ -1,1 +1,1 @@
-kvfs_module(kvfs_tools_kvfsd COLD DEPS kvfs_tools_common kvfs_tools_cluster kvfs_tools_observe kvfs_fs_meta kvfs_fs_vfs kvfs_ops kvfs_node kvfs_transport kvfs_env_posix PkgConfig::TOMLPLUSPLUS)
+kvfs_module(kvfs_tools_kvfsd COLD DEPS kvfs_tools_common kvfs_tools_cluster kvfs_tools_observe kvfs_tools_vault kvfs_fs_meta kvfs_fs_vfs kvfs_ops kvfs_node kvfs_transport kvfs_env_posix PkgConfig::TOMLPLUSPLUS)

@@ -52,6 +52,7 @@
 #include "tools/kvfsd/version_status.h"
 #include "tools/observe/pages.h"
 #include "tools/observe/process_admin.h"
+#include "tools/vault/open_storage.h"
 #include "transport/zmq_message_bus.h"
 
 namespace kvfs::tools {
@@ -191,6 +192,12 @@ class NodeServiceImpl final : public NodeService {
         show(line);
       }
     };
+    if (security.keys != nullptr) {
+      std::ranges::copy(security.keys->secret_key, node.journal.vault.secret.data());
+      node.journal.vault.open = [this](const std::string& place) {
+        return OpenVaultStorage(place, options_.bandwidth_limit, env_.env().scheduler);
+      };
+    }
     node.version = kVersion;
     node.log_job = LogJob;
     node.on_layout = LogLayout;

@@ -63,12 +63,12 @@ Status DetachForRemount(const std::string& data_directory, RunRecord* daemon) {
   daemon->mountpoint = PresentMountPoint(data_directory, *daemon);
   KVFS_RETURN_IF_ERROR(SetRemountPlace(data_directory, daemon->mountpoint));
   KVFS_RETURN_IF_ERROR(
-      Detach(daemon->mountpoint).Annotate("the first invitation has to remount the filesystem"));
+      Detach(daemon->mountpoint).Annotate("the first invitation or vault has to remount the filesystem"));
   TellDetached(*daemon);
   return Status::Ok();
 }
 
-Status StartListening(const InviteFlags& flags, const std::string& data_directory) {
+Status StartListening(const InviteFlags& flags, const std::string& data_directory, const std::string& program) {
   KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
   std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
@@ -90,17 +90,17 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
         data_directory + "/kvfs.log");
   }
   if (const Status kept = RememberStore(daemon->mountpoint, data_directory); !kept.ok()) {
-    PrintError("kvfs invite", kept.message() + "; pass --data to later mounts");
+    PrintError(program, kept.message() + "; pass --data to later mounts");
   }
-  PrintError("kvfs invite", daemon->mountpoint + " is now local-first, and listens on port " +
+  PrintError(program, daemon->mountpoint + " is now local-first, and listens on port " +
                                 transport::PortOf(settings.listen) + " as " +
                                 settings.nodes[0].name);
   const Result<std::string> history = TurnHistoryOn(data_directory);
-  PrintError("kvfs invite",
+  PrintError(program,
              (history.ok() ? *history : "history is off (" + history.status().message() + ")") +
                  "; see `kvfs history --help`");
   if (!IsStartedAtBoot(daemon->mountpoint)) {
-    PrintError("kvfs invite", EnableAdvice(daemon->mountpoint));
+    PrintError(program, EnableAdvice(daemon->mountpoint));
   }
   return Status::Ok();
 }
@@ -208,6 +208,10 @@ Status CheckIsWholeFolder(const std::string& named) {
 
 }  // namespace
 
+Status MakeLocalFirst(const std::string& data_directory, const std::string& program) {
+  return StartListening({}, data_directory, program);
+}
+
 Result<Settings> FounderSettings(const InviteFlags& flags, const std::string& data_directory) {
   Settings settings;
   settings.keys = transport::NewKeyPair();
@@ -249,7 +253,7 @@ Result<std::string> Invite(const InviteFlags& flags) {
         "data");
   }
   if (!options.contains("cluster")) {
-    KVFS_RETURN_IF_ERROR(StartListening(flags, data_directory));
+    KVFS_RETURN_IF_ERROR(StartListening(flags, data_directory, "kvfs invite"));
   } else if (!flags.name.empty() || !flags.listen.empty() || !flags.advertise.empty()) {
     KVFS_RETURN_IF_ERROR(ChangeFounder(flags, data_directory));
   }

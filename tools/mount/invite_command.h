@@ -23,6 +23,9 @@ Result<Settings> FounderSettings(const InviteFlags& flags, const std::string& da
 // Sets the default period unless one was set. Returns a line that says what is kept.
 Result<std::string> TurnHistoryOn(const std::string& data_directory);
 
+// Remounts a standalone folder as a first invitation does. `program` begins its messages.
+Status MakeLocalFirst(const std::string& data_directory, const std::string& program);
+
 // Returns the token. A standalone mount is first remounted as the first machine of a cluster.
 Result<std::string> Invite(const InviteFlags& flags);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "tools/admin/commands/files/vault_visit.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/confirm.h"
@@ -16,6 +17,14 @@ namespace kvfs::tools {
 namespace {
 
 constexpr char kRemoveProgram[] = "kvfs remove";
+
+// Of a removed machine's files in a vault, only those count that another machine has read.
+void ReadVaultsBeforeRemoval(const std::string& store) {
+  constexpr double kVisitSeconds = 60;
+  if (const auto visits = VisitVaults(store, kVisitSeconds); visits.ok() && !visits->are_complete) {
+    PrintError(kRemoveProgram, "a vault could not be read first, so the machine's latest changes there may be left out");
+  }
+}
 
 // A member of another folder that is, or may be, the removed machine.
 struct Sighting {
@@ -128,6 +137,9 @@ class OtherFolders {
       PrintLine("");
       PrintLine(sighting.folder + ":");
     }
+    if (const Result<std::string> store = StoreOfFile(sighting.folder); store.ok()) {
+      ReadVaultsBeforeRemoval(*store);
+    }
     AdminFlags there;
     there.store = sighting.folder;
     there.json = is_json_;
@@ -175,6 +187,9 @@ Result<int> RemoveEverywhere(const AdminFlags& flags, const RemoveFlags& remove,
   const std::optional<admin::Key> member = KeyCalled(keys.keys(), remove.machine);
   const std::optional<admin::Key> lost =
       member ? member : KeyCalled(keys.removed(), remove.machine);
+  if (member.has_value()) {
+    ReadVaultsBeforeRemoval(store);
+  }
   nlohmann::json report;
   {
     JsonCollector collector;

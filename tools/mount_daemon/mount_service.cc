@@ -48,6 +48,7 @@
 #include "tools/mount_daemon/admin/filesystem_admin.h"
 #include "tools/mount_daemon/admin/history_admin.h"
 #include "tools/mount_daemon/admin/journal_admin.h"
+#include "tools/mount_daemon/admin/vault_admin.h"
 #include "tools/mount_daemon/admin/local_admin.h"
 #include "tools/mount_daemon/admin/still_tree_admin.h"
 #include "tools/mount_daemon/allocator.h"
@@ -463,6 +464,7 @@ class MountServiceImpl final : public MountService {
                      &verify_admin_.emplace(own_node_->cluster_node()->db(), &*local_node_));
       admin_.Register(ops::AdminCommand::kPause,
                       &pause_admin_.emplace(own_node_.get(), places_.data_directory));
+      admin_.Register(ops::AdminCommand::kVault, &vault_admin_.emplace(own_node_->cluster_node()));
       admin_.Register(ops::AdminCommand::kTunnel,
                       &tunnel_admin_.emplace(own_node_.get(), places_.data_directory));
     }
@@ -712,6 +714,7 @@ class MountServiceImpl final : public MountService {
   std::optional<FilesystemAdmin> filesystem_admin_;
   std::optional<JournalAdmin> journal_admin_;
   std::optional<PauseAdmin> pause_admin_;
+  std::optional<VaultAdmin> vault_admin_;
   std::optional<TunnelAdmin> tunnel_admin_;
   std::optional<ActivityAdmin> activity_admin_;
   std::optional<CacheAdmin> cache_admin_;

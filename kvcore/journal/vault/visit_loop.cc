@@ -152,9 +152,9 @@ Task<void> VisitLoop::VisitOnce() {
   {
     const std::lock_guard lock(mutex_);
     served_ = requested;
-    failure_ = is_paused_ ? Status::Ok() : status;
+    failure_ = status;
   }
-  if (!is_stopping_) {
+  if (!is_stopping_ && !is_paused_) {
     on_visit_();
   }
 }

@@ -393,9 +393,15 @@ Result<ExportCounts> Export(const ExportRequest& request) {
   KVFS_RETURN_IF_ERROR(CheckExportTarget(request));
   env::posix::PosixEnv posix(kThreads);
   const env::Env env = posix.env();
-  KVFS_ASSIGN_OR_RETURN(const auto key, LoadEncryptionKey(request.encryption));
+  std::shared_ptr<const SecretKey> key = request.key;
+  if (key == nullptr) {
+    KVFS_ASSIGN_OR_RETURN(key, LoadEncryptionKey(request.encryption));
+  }
   const std::string command = "kvfs-admin export";
   KVFS_ASSIGN_OR_RETURN(auto store, OfflineStore::Open(request.data_directory, key, command, env));
+  if (request.read_chunk) {
+    store->ReadChunksWith(request.read_chunk);
+  }
   ExportSource shared(std::move(store), request.data_directory, env);
 
   const std::string local_directory = LocalStoreIn(request.data_directory);

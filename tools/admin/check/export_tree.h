@@ -6,6 +6,7 @@
 #include <string>
 
 #include "kvcore/base/status.h"
+#include "kvcore/base/task.h"
 #include "tools/common/os/secrets.h"
 
 namespace kvfs::tools {
@@ -25,6 +26,9 @@ struct ExportProblem {
 struct ExportRequest {
   std::string data_directory;
   KeySource encryption;
+  std::shared_ptr<const SecretKey> key;  // if set, it takes the place of `encryption`
+  // If set, it supplies all chunks, by their ids.
+  std::function<Task<Result<Bytes>>(Bytes)> read_chunk;
   std::string target;                                 // empty, or not there
   std::function<bool(const ExportCounts&)> progress;  // returns false to cancel
   std::function<void(const ExportProblem&)> report;

@@ -161,6 +161,22 @@ class OfflineTreeClient final : public client::ForwardingClient {
   const journal::TreeStore tree_;
 };
 
+// The same for a store whose chunks lie elsewhere.
+class ChunklessClient final : public client::ForwardingClient {
+ public:
+  ChunklessClient(std::unique_ptr<client::Client> base, std::function<Task<Result<Bytes>>(Bytes)> read)
+      : ForwardingClient(base.get()), owned_(std::move(base)), read_(std::move(read)) {}
+
+  Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override {
+    KVFS_CO_ASSIGN_OR_RETURN(const Bytes whole, co_await read_(Bytes(AsBytes(id))));
+    co_return whole.substr(std::min<uint64_t>(offset, whole.size()), size);
+  }
+
+ private:
+  const std::unique_ptr<client::Client> owned_;
+  const std::function<Task<Result<Bytes>>(Bytes)> read_;
+};
+
 bool IsDerived(replication::LocalStore* store) {
   const Result<bool> has_base = store->Contains(journal::TablePrefix(journal::Table::kBaseState));
   return has_base.ok() && *has_base;
@@ -227,6 +243,10 @@ OfflineStore::OfflineStore(node::OpenedStore opened, node::Identity identity, en
   if (IsDerived(&store_)) {
     client_ = std::make_unique<OfflineTreeClient>(std::move(client_), &store_);
   }
+}
+
+void OfflineStore::ReadChunksWith(std::function<Task<Result<Bytes>>(Bytes)> read) {
+  client_ = std::make_unique<ChunklessClient>(std::move(client_), std::move(read));
 }
 
 bool OfflineStore::KeepsAll(bool (ring::Layout::*keeps)(ring::NodeId, uint32_t) const) {

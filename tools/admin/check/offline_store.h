@@ -23,6 +23,8 @@ class OfflineStore {
                                                     const std::string& command, env::Env env);
 
   client::Client* client() { return client_.get(); }
+  // Has a later client() get the chunks from `read`, by their ids.
+  void ReadChunksWith(std::function<Task<Result<Bytes>>(Bytes)> read);
   engine::Db* db() const { return opened_.db.get(); }
   replication::LocalStore* store() { return &store_; }
   const node::Identity& identity() const { return identity_; }

@@ -3,6 +3,7 @@
 #include "kvcore/base/plural.h"
 #include "tools/admin/render/render.h"
 #include "tools/admin/render/render_jobs.h"
+#include "tools/admin/render/render_vault.h"
 #include "tools/common/cli/size.h"
 
 namespace kvfs::tools {
@@ -31,6 +32,7 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal) {
           {"unmerged_changes", journal.unmerged_changes()},
           {"is_paused", journal.is_paused()},
           {"peers", peers},
+          {"vaults", VaultsJson(journal)},
           {"stuck_jobs", JobsJson(journal.stuck_jobs())}};
 }
 
@@ -70,7 +72,7 @@ std::string JournalText(const admin::JournalStatus& journal) {
   for (const admin::JournalPeer& peer : journal.peers()) {
     text += "  " + PeerLagText(peer) + "\n";
   }
-  return text + "  " + Plural(journal.unmerged_changes(), "change") + " not merged yet\n";
+  return text + "  " + Plural(journal.unmerged_changes(), "change") + " not merged yet\n" + VaultsText(journal);
 }
 
 }  // namespace kvfs::tools

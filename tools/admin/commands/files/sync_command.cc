@@ -11,11 +11,13 @@
 #include "kvcore/journal/state/jobs.h"
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/commands/files/cache_commands.h"
+#include "tools/admin/commands/files/vault_visit.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
 #include "tools/admin/render/render_jobs.h"
 #include "tools/admin/render/render_journal.h"
+#include "tools/admin/render/render_vault.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/terminal.h"
@@ -24,6 +26,7 @@ namespace kvfs::tools {
 namespace {
 
 constexpr double kUmountSyncSeconds = 3;
+constexpr double kUmountVaultSeconds = 10;
 // A machine that has just started or come back counts as unreachable until the next attempt to
 // connect to it, which may be 2 s away.
 constexpr std::chrono::seconds kReconnectTime{5};
@@ -47,6 +50,7 @@ struct SyncOutcome {
   int64_t flushed_millis = 0;
   std::optional<std::set<uint64_t>> thin_members;  // if this machine has to fetch its content
   std::set<uint64_t> done{};                       // the peers that have the changes
+  std::set<uint64_t> by_vault{};  // those that use a vault which has them
 
   // A thin machine knows which versions to fetch only after a full one has reported.
   bool LacksNews() const {
@@ -70,7 +74,9 @@ struct SyncOutcome {
       }
     }
   }
-  bool IsBehind(const admin::JournalPeer& peer) const { return !done.contains(peer.node_id()); }
+  bool IsBehind(const admin::JournalPeer& peer) const {
+    return !done.contains(peer.node_id()) && (peer.is_reachable() || !by_vault.contains(peer.node_id()));
+  }
 };
 
 bool CanReceive(const admin::JournalPeer& peer) {
@@ -87,10 +93,10 @@ bool CanReceive(const admin::JournalPeer& peer) {
 // Gives up on a peer once it has been unreachable, or unable to store changes, for `patience`.
 Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout_seconds,
                                std::chrono::seconds patience,
-                               std::optional<std::set<uint64_t>> thin_members = {}) {
+                               std::optional<std::set<uint64_t>> thin_members = {}, std::set<uint64_t> by_vault = {}) {
   using std::chrono::steady_clock;
   const auto began = steady_clock::now();
-  SyncOutcome outcome{.began_millis = WallMillis(), .thin_members = std::move(thin_members)};
+  SyncOutcome outcome{.began_millis = WallMillis(), .thin_members = std::move(thin_members), .by_vault = std::move(by_vault)};
   KVFS_ASSIGN_OR_RETURN(outcome.journal, AskForJournal(data_directory, /*flush=*/true));
   outcome.flushed_millis = WallMillis();
   ProgressLine line;
@@ -144,19 +150,21 @@ Result<int> SyncCommand(const SyncFlags& flags) {
   }
   const auto began = std::chrono::steady_clock::now();
   KVFS_ASSIGN_OR_RETURN(const auto thin_members, ThinMembersIfThin(data_directory));
-  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome, AwaitPeers(data_directory, flags.timeout_seconds,
-                                                              kReconnectTime, thin_members));
-  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
-  const double left =
-      flags.timeout_seconds > 0 ? std::max(flags.timeout_seconds - took.count(), 0.1) : 0;
-  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AwaitPins(data_directory, left));
+  const auto left = [&] {
+    const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
+    return flags.timeout_seconds > 0 ? std::max(flags.timeout_seconds - took.count(), 0.1) : 0;
+  };
+  KVFS_ASSIGN_OR_RETURN(const VaultVisits vaults, VisitVaults(data_directory, flags.timeout_seconds));
+  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome, AwaitPeers(data_directory, std::min(left(), flags.timeout_seconds),
+                                                              kReconnectTime, thin_members, vaults.served));
+  KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AwaitPins(data_directory, left()));
   const bool has_pins = cache.fetch_error().empty() ||
                         (cache.missing_bytes() == 0 && cache.passes() >= cache.awaited_pass());
   const bool is_everywhere = std::ranges::none_of(
       outcome.journal.peers(), [&](const auto& peer) { return outcome.IsBehind(peer); });
   if (flags.json) {
     nlohmann::json out = JournalJson(outcome.journal);
-    out["synced"] = is_everywhere && has_pins;
+    out["synced"] = is_everywhere && has_pins && vaults.are_complete;
     out["cache_may_be_outdated"] = outcome.LacksNews();
     out["missing_pinned_bytes"] = cache.missing_bytes();
     PrintJson(out);
@@ -167,11 +175,17 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     const bool is_stuck = std::ranges::any_of(outcome.journal.peers(), [](const auto& peer) {
       return peer.is_reachable() && !CanReceive(peer);
     });
-    PrintLine(is_everywhere                 ? "All machines have the changes of this one."
+    PrintText(VaultsText(vaults.journal));
+    const bool relies_on_vault = std::ranges::any_of(outcome.journal.peers(), [&](const auto& peer) { return !outcome.done.contains(peer.node_id()); });
+    PrintLine(is_everywhere && relies_on_vault ? "All machines have the changes of this one, or get them from a vault."
+ : is_everywhere ? "All machines have the changes of this one."
               : outcome.journal.is_paused() ? "Sync is paused; run `kvfs resume`."
               : is_stuck ? "Some machines lack changes, and cannot store them."
                          : "Some machines lack changes; they get them when they reach a machine "
                            "that has them.");
+    if (!vaults.are_complete) {
+      PrintLine("A vault is not known to have all changes.");
+    }
     if (outcome.LacksNews()) {
       PrintLine(
           "No machine with all content has answered, so pinned and cached files may be outdated.");
@@ -182,7 +196,7 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     }
     PrintText(StuckJobsText(outcome.journal));
   }
-  return is_everywhere && has_pins ? kExitOk : kExitProblems;
+  return is_everywhere && has_pins && vaults.are_complete ? kExitOk : kExitProblems;
 }
 
 Result<admin::JournalStatus> SendChanges(const std::string& data_directory) {
@@ -195,6 +209,9 @@ std::string DescribeUnsentChanges(const std::string& data_directory) {
       !is_local_first.ok() || !*is_local_first) {
     return "";
   }
+  const auto before = AskForJournal(data_directory, /*flush=*/true);
+  const auto is_behind = [](const admin::VaultStatus& vault) { return vault.behind_changes() > 0; };
+  const Result<VaultVisits> vaults = before.ok() && std::ranges::any_of(before->vaults(), is_behind) ? VisitVaults(data_directory, kUmountVaultSeconds) : VaultVisits();
   const auto outcome = AwaitPeers(data_directory, kUmountSyncSeconds, {});
   if (!outcome.ok()) {
     return "";
@@ -205,8 +222,15 @@ std::string DescribeUnsentChanges(const std::string& data_directory) {
     only_here = std::min(only_here, peer.behind_changes());
     lines += peer.behind_changes() > 0 ? "\n  " + PeerLagText(peer) : "";
   }
-  if (lines.empty()) {
+  for (const admin::VaultStatus& vault : outcome->journal.vaults()) {
+    only_here = std::min(only_here, vault.has_tree() ? vault.behind_changes() : UINT64_MAX);
+    lines += is_behind(vault) ? "\n  vault " + vault.place() + ": " + VaultSummary(vault, outcome->journal.is_paused()) : "";
+  }
+  if (lines.empty() || !vaults.ok()) {
     return "";
+  }
+  if (!outcome->journal.vaults().empty()) {
+    return (only_here > 0 ? "some changes have not left this machine; mount again to send them" : "the changes have left this machine, but have not arrived everywhere") + lines;
   }
   return (only_here > 0 ? Plural(only_here, "change has", "changes have") +
                               " not left this machine; mount again when another one is reachable"

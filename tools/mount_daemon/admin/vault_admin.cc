@@ -1,0 +1,34 @@
+#include "tools/mount_daemon/admin/vault_admin.h"
+
+#include "kvcore/journal/vault/vaults.h"
+#include "kvcore/ops/journal_status.h"
+
+namespace kvfs::tools {
+
+Task<ops::AdminResponse> VaultAdmin::Handle(ops::AdminRequest request) {
+  using journal::vault::Depth;
+  journal::vault::Vaults* const vaults = node_->journal()->vaults();
+  const admin::VaultRequest& asked = request.vault();
+  Status status;
+  bool has_left_unannounced = false;
+  if (asked.action() == admin::VaultRequest::ADD) {
+    status = co_await vaults->Add(asked.place(), asked.phrase_secret());
+  } else if (asked.action() == admin::VaultRequest::REMOVE) {
+    const Result<bool> is_announced = co_await vaults->Remove(asked.place());
+    status = is_announced.status();
+    has_left_unannounced = is_announced.ok() && !*is_announced;
+  } else if (asked.action() == admin::VaultRequest::VISIT) {
+    vaults->Request(Depth::kList);
+  } else {
+    vaults->Request(asked.action() == admin::VaultRequest::TIDY ? Depth::kTidy : Depth::kCheck);
+  }
+  if (!status.ok()) {
+    co_return ops::ErrorResponse(status.Annotate(asked.place()));
+  }
+  ops::AdminResponse response;
+  *response.mutable_journal() = ops::DescribeJournal(node_);
+  response.mutable_journal()->set_has_left_unannounced(has_left_unannounced);
+  co_return response;
+}
+
+}  // namespace kvfs::tools

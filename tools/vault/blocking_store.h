@@ -1,0 +1,43 @@
+// BlockingStore: a vault's Storage with calls that block. One thread uses it.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "kvcore/journal/vault/storage.h"
+
+namespace kvfs::tools {
+
+// Is told of the bytes that a call is about to move, and may delay it. The call fails with its
+// error. A call that waits asks it now and then, with 0.
+using TransferGate = std::function<Status(uint64_t bytes)>;
+
+// A hostile server could list without end.
+inline constexpr size_t kMaxListedFiles = 1'000'000;
+
+class BlockingStore {
+ public:
+  using Listing = std::vector<journal::vault::Listed>;
+
+  virtual ~BlockingStore() = default;
+
+  // These are as in Storage, but their paths are those of the machine or server.
+  virtual Result<Listing> List(const std::string& directory) = 0;
+  virtual Result<Bytes> Read(const std::string& path, uint64_t offset, uint64_t size) = 0;
+  virtual Status Create(const std::string& path, ByteView content) = 0;
+  virtual Status MakeDirectory(const std::string& directory) = 0;
+  virtual Status Delete(const std::string& path) = 0;
+
+  // Gives up its connection, if it has one, until the next call.
+  virtual void Rest() {}
+};
+
+// It keeps nothing open between calls, so the disk can be unmounted.
+std::unique_ptr<BlockingStore> NewDirectoryStore(TransferGate gate);
+// `command` is a program that speaks SFTP on its standard input and output.
+std::unique_ptr<BlockingStore> NewSftpStore(std::vector<std::string> command, TransferGate gate);
+
+}  // namespace kvfs::tools

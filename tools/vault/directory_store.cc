@@ -1,0 +1,125 @@
+// The BlockingStore of a directory. It needs no links, renames, locks or modes, so FAT and the
+// mounts of cloud storage will do.
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <filesystem>
+#include <utility>
+
+#include "kvcore/env/posix/posix_error.h"
+#include "kvcore/env/posix/unique_fd.h"
+#include "tools/vault/blocking_store.h"
+
+namespace kvfs::tools {
+namespace {
+
+using env::posix::ErrnoToStatus;
+using env::posix::UniqueFd;
+
+constexpr size_t kDiskBlockBytes = 256U << 10;
+
+Status SyncDirectoryOf(const std::string& path) {
+  const std::string parent = std::filesystem::path(path).parent_path();
+  const UniqueFd directory(open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  // Some filesystems cannot sync a directory, and have no need to.
+  if (directory.valid() &&
+      (fsync(directory.get()) == 0 || errno == EINVAL || errno == ENOSYS || errno == ENOTSUP)) {
+    return Status::Ok();
+  }
+  return ErrnoToStatus(errno, "sync", parent);
+}
+
+class DirectoryStore final : public BlockingStore {
+ public:
+  explicit DirectoryStore(TransferGate gate) : gate_(std::move(gate)) {}
+
+  Result<Listing> List(const std::string& directory) override {
+    Listing listing;
+    std::error_code error;
+    for (std::filesystem::directory_iterator entry(directory, error), end;
+         !error && entry != end && listing.size() < kMaxListedFiles; entry.increment(error)) {
+      struct stat found{};
+      if (lstat(entry->path().c_str(), &found) == 0) {
+        const uint64_t size = S_ISREG(found.st_mode) ? found.st_size : 0;
+        listing.push_back({entry->path().filename(), size});
+      } else if (errno != ENOENT) {
+        return ErrnoToStatus(errno, "stat", entry->path().string());
+      }
+    }
+    if (error) {
+      return ErrnoToStatus(error.value(), "list", directory);
+    }
+    return listing;
+  }
+
+  Result<Bytes> Read(const std::string& path, uint64_t offset, uint64_t size) override {
+    // Whoever has the disk may have put a FIFO there.
+    const UniqueFd file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC));
+    struct stat found{};
+    if (!file.valid() || fstat(file.get(), &found) != 0) {
+      return ErrnoToStatus(errno, "open", path);
+    }
+    const uint64_t length = S_ISREG(found.st_mode) ? found.st_size : 0;
+    Bytes bytes(std::min(size, length - std::min(length, offset)), '\0');
+    for (size_t done = 0; done < bytes.size();) {
+      const size_t block = std::min(kDiskBlockBytes, bytes.size() - done);
+      KVFS_RETURN_IF_ERROR(gate_(block));
+      const ssize_t got = pread(file.get(), &bytes[done], block, static_cast<off_t>(offset + done));
+      if (got < 0) {
+        return ErrnoToStatus(errno, "read", path);
+      }
+      if (got == 0) {
+        bytes.resize(done);
+      }
+      done += got;
+    }
+    return bytes;
+  }
+
+  Status Create(const std::string& path, ByteView content) override {
+    UniqueFd file(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0660));
+    if (!file.valid()) {
+      return ErrnoToStatus(errno, "create", path);
+    }
+    while (!content.empty()) {
+      const size_t block = std::min(kDiskBlockBytes, content.size());
+      KVFS_RETURN_IF_ERROR(gate_(block));
+      const ssize_t written = write(file.get(), content.data(), block);
+      if (written <= 0) {
+        return ErrnoToStatus(written == 0 ? ENOSPC : errno, "write", path);
+      }
+      content.remove_prefix(written);
+    }
+    // A network filesystem may report a failure only at the close.
+    if (fsync(file.get()) != 0 || close(file.Release()) != 0) {
+      return ErrnoToStatus(errno, "write", path);
+    }
+    return SyncDirectoryOf(path);
+  }
+
+  Status MakeDirectory(const std::string& directory) override {
+    if (mkdir(directory.c_str(), 0770) == 0) {
+      return SyncDirectoryOf(directory);
+    }
+    return errno == EEXIST ? Status::Ok() : ErrnoToStatus(errno, "create", directory);
+  }
+
+  Status Delete(const std::string& path) override {
+    return unlink(path.c_str()) == 0 || errno == ENOENT ? Status::Ok()
+                                                        : ErrnoToStatus(errno, "delete", path);
+  }
+
+ private:
+  const TransferGate gate_;
+};
+
+}  // namespace
+
+std::unique_ptr<BlockingStore> NewDirectoryStore(TransferGate gate) {
+  return std::make_unique<DirectoryStore>(std::move(gate));
+}
+
+}  // namespace kvfs::tools

@@ -1,0 +1,210 @@
+#include "tools/vault/open_storage.h"
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include "kvcore/env/completion.h"
+#include "tools/vault/blocking_store.h"
+#include "tools/vault/place.h"
+
+namespace kvfs::tools {
+namespace {
+
+using std::chrono::steady_clock;
+
+Status SuspendedError() { return Status::Unavailable("sync is paused"); }
+
+std::vector<std::string> SshCommandFor(const VaultPlace& place) {
+  std::vector<std::string> words{"ssh",
+                                 "-T",
+                                 "-oBatchMode=yes",
+                                 "-oClearAllForwardings=yes",
+                                 "-oForwardAgent=no",
+                                 "-oForwardX11=no",
+                                 "-oPermitLocalCommand=no",
+                                 "-oRemoteCommand=none",
+                                 "-oControlPath=none",
+                                 "-oLogLevel=ERROR",
+                                 "-oConnectTimeout=15",
+                                 "-oServerAliveInterval=15",
+                                 "-oServerAliveCountMax=4"};
+  if (!place.port.empty()) {
+    words.push_back("-p" + place.port);
+  }
+  words.insert(words.end(), {"-s", "--", place.login, "sftp"});
+  return words;
+}
+
+// What the storage shares with its thread. The thread is detached, because a call can hang for
+// ever on a network filesystem, and that must not keep the daemon from ending.
+class StoreWorker {
+ public:
+  struct Call {
+    std::function<void(BlockingStore*)> run;
+    std::function<void()> fail;  // does nothing once the call has its result
+  };
+
+  StoreWorker(VaultPlace place, uint64_t rate) : place_(std::move(place)), rate_(rate) {}
+
+  void Run() {
+    constexpr std::chrono::seconds kIdleTime{60};
+    const TransferGate gate = [this](uint64_t bytes) { return Pass(bytes); };
+    const auto store =
+        place_.login.empty() ? NewDirectoryStore(gate) : NewSftpStore(SshCommandFor(place_), gate);
+    const auto has_work = [this] { return is_ended_ || !calls_.empty(); };
+    std::unique_lock lock(mutex_);
+    while (!is_ended_) {
+      if (calls_.empty()) {
+        changed_.wait_for(lock, kIdleTime, [&] { return has_work() || is_suspended_; });
+        if (!has_work()) {
+          store->Rest();
+          changed_.wait(lock, has_work);
+        }
+        continue;
+      }
+      Call call = std::move(calls_.front());
+      calls_.pop_front();
+      fail_running_ = std::move(call.fail);
+      is_cancelled_ = false;
+      lock.unlock();
+      call.run(store.get());
+      lock.lock();
+      fail_running_ = nullptr;
+    }
+  }
+
+  void Add(Call call) {
+    const std::lock_guard lock(mutex_);
+    if (is_suspended_) {
+      call.fail();
+      return;
+    }
+    calls_.push_back(std::move(call));
+    changed_.notify_all();
+  }
+
+  void SetSuspended(bool is_suspended, bool ends = false) {
+    const std::lock_guard lock(mutex_);
+    is_suspended_ = is_suspended;
+    is_ended_ = ends;
+    if (is_suspended) {
+      is_cancelled_ = true;
+      if (fail_running_) {
+        fail_running_();
+      }
+      for (const Call& call : std::exchange(calls_, {})) {
+        call.fail();
+      }
+    }
+    changed_.notify_all();
+  }
+
+  // Runs `deliver` unless the call has failed meanwhile. After that the scheduler may be gone.
+  void Deliver(const std::function<void()>& deliver) {
+    const std::lock_guard lock(mutex_);
+    if (!is_cancelled_) {
+      deliver();
+    }
+  }
+
+  uint64_t transferred_bytes() const { return transferred_bytes_; }
+
+ private:
+  Status Pass(uint64_t bytes) {
+    transferred_bytes_ += bytes;
+    std::unique_lock lock(mutex_);
+    if (rate_ != 0 && bytes != 0) {
+      changed_.wait_until(lock, free_at_, [this] { return is_cancelled_; });
+      free_at_ = std::max(free_at_, steady_clock::now() - std::chrono::milliseconds(50)) +
+                 std::chrono::microseconds(bytes * 1'000'000 / rate_);
+    }
+    return is_cancelled_ ? SuspendedError() : Status::Ok();
+  }
+
+  const VaultPlace place_;
+  const uint64_t rate_;
+  std::atomic<uint64_t> transferred_bytes_{0};
+
+  std::mutex mutex_;  // guards the rest
+  std::condition_variable changed_;
+  std::deque<Call> calls_;
+  std::function<void()> fail_running_;
+  steady_clock::time_point free_at_;  // when the bytes so far have passed at the rate
+  bool is_cancelled_ = false;         // the running call
+  bool is_suspended_ = false;
+  bool is_ended_ = false;
+};
+
+class ThreadedStorage final : public journal::vault::Storage {
+ public:
+  ThreadedStorage(const VaultPlace& place, uint64_t rate, env::Scheduler* scheduler)
+      : top_(place.path), scheduler_(scheduler), worker_(std::make_shared<StoreWorker>(place, rate)) {
+    std::thread([worker = worker_] { worker->Run(); }).detach();
+  }
+  ~ThreadedStorage() override { worker_->SetSuspended(true, /*ends=*/true); }
+
+  Task<Result<BlockingStore::Listing>> List(std::string directory) override {
+    return Perform<Result<BlockingStore::Listing>>(
+        [path = PathTo(directory)](BlockingStore* store) { return store->List(path); });
+  }
+  Task<Result<Bytes>> Read(std::string file, uint64_t offset, uint64_t size) override {
+    return Perform<Result<Bytes>>([path = PathTo(file), offset, size](BlockingStore* store) {
+      return store->Read(path, offset, size);
+    });
+  }
+  Task<Status> Create(std::string file, Bytes content) override {
+    return Perform<Status>([path = PathTo(file), bytes = std::move(content)](BlockingStore* store) {
+      return store->Create(path, bytes);
+    });
+  }
+  Task<Status> MakeDirectory(std::string directory) override {
+    return Perform<Status>(
+        [path = PathTo(directory)](BlockingStore* store) { return store->MakeDirectory(path); });
+  }
+  Task<Status> Delete(std::string file) override {
+    return Perform<Status>(
+        [path = PathTo(file)](BlockingStore* store) { return store->Delete(path); });
+  }
+
+  uint64_t transferred_bytes() const override { return worker_->transferred_bytes(); }
+  void SetSuspended(bool is_suspended) override { worker_->SetSuspended(is_suspended); }
+
+ private:
+  std::string PathTo(const std::string& name) const {
+    return name.empty() ? top_ : top_ + "/" + name;
+  }
+
+  template <typename Outcome>
+  Task<Outcome> Perform(std::function<Outcome(BlockingStore*)> work) {
+    const env::Completion<Outcome> done(scheduler_);
+    worker_->Add({.run =
+                      [done, worker = worker_.get(), call = std::move(work)](BlockingStore* store) {
+                        Outcome outcome = call(store);
+                        worker->Deliver([&] { done.Set(std::move(outcome)); });
+                      },
+                  .fail = [done] { done.Set(SuspendedError()); }});
+    co_return co_await done.Get();
+  }
+
+  const std::string top_;
+  env::Scheduler* const scheduler_;
+  const std::shared_ptr<StoreWorker> worker_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<journal::vault::Storage>> OpenVaultStorage(const std::string& place,
+                                                                  uint64_t bytes_per_second,
+                                                                  env::Scheduler* scheduler) {
+  KVFS_ASSIGN_OR_RETURN(const VaultPlace parsed, ParseVaultPlace(place));
+  return std::unique_ptr<journal::vault::Storage>(
+      std::make_unique<ThreadedStorage>(parsed, bytes_per_second, scheduler));
+}
+
+}  // namespace kvfs::tools
