@@ -19,6 +19,7 @@ KVFS_TEST_PACKAGES=(
   strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools
   vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
   openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock syncthing notmuch
+  exfat-fuse exfatprogs rclone
 )
 KVFS_LINT_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev

@@ -2,7 +2,7 @@
 # (doc/operations/upgrading.md). Skipped (77) without root, /dev/fuse or network namespaces.
 find_package(Python3 3.9 REQUIRED COMPONENTS Interpreter)
 
-foreach(name stores interface)
+foreach(name stores interface vault_format)
   add_test(NAME compat.${name}
            COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/../cluster/run_parallel.py
                    ${CMAKE_CURRENT_SOURCE_DIR}/test_${name}.py --slots 2)

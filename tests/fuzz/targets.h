@@ -22,6 +22,7 @@ void FuzzReplication(const uint8_t* data, size_t size);
 void FuzzHttp(const uint8_t* data, size_t size);
 void FuzzJournal(const uint8_t* data, size_t size);
 void FuzzContent(const uint8_t* data, size_t size);
+void FuzzVault(const uint8_t* data, size_t size);
 
 struct Target {
   const char* name;  // the directory under corpus/
@@ -34,7 +35,7 @@ inline constexpr std::array kTargets = {
     Target{"item", FuzzItem},   Target{"ring", FuzzRing},
     Target{"wire", FuzzWire},   Target{"replication", FuzzReplication},
     Target{"http", FuzzHttp},   Target{"journal", FuzzJournal},
-    Target{"content", FuzzContent},
+    Target{"content", FuzzContent}, Target{"vault", FuzzVault},
 };
 
 }  // namespace kvfs::fuzz

@@ -2,6 +2,7 @@
 // `kvfs remove` do it. The bus drops what the transport would refuse.
 #pragma once
 
+#include "kvcore/journal/vault/crypto.h"
 #include "kvcore/ops/removals.h"
 #include "kvcore/ops/take_part.h"
 #include "tests/sim/local_first/machines_test_support.h"
@@ -17,8 +18,10 @@ class FiveMachines : public Household {
   using Machines = std::set<size_t>;
 
   // The first `founders` machines vote and are on. The others are off until they are invited.
-  explicit FiveMachines(size_t founders = 2, uint64_t seed = 11)
-      : FiveMachines(std::make_shared<Keys>(founders), founders, seed) {}
+  explicit FiveMachines(size_t founders = 2, uint64_t seed = 11, const AdjustNode& adjust = {})
+      : FiveMachines(std::make_shared<Keys>(founders), founders, seed, adjust) {}
+
+  static Bytes SecretOf(size_t machine) { return Bytes(SecretKey::kBytes, static_cast<char>(machine + 1)); }
 
   // `machine` joins by a token of `inviter`.
   void Invite(size_t inviter, size_t machine,
@@ -112,7 +115,7 @@ class FiveMachines : public Household {
 
   static node::Grant KeyOf(size_t machine) {
     node::Grant key;
-    key.key[0] = static_cast<uint8_t>(machine + 1);
+    std::ranges::copy(journal::vault::PublicKeyOf(SecretOf(machine)), key.key.begin());
     key.role = node::Role::kNode;
     key.node = machine + 1;
     return key;
@@ -124,9 +127,13 @@ class FiveMachines : public Household {
     }
     return machines;
   }
-  static AdjustNode WithKeys(const std::shared_ptr<Keys>& keys) {
-    return [keys](node::ClusterNodeOptions* options) {
+  static AdjustNode WithKeys(const std::shared_ptr<Keys>& keys, const AdjustNode& adjust) {
+    return [keys, adjust](node::ClusterNodeOptions* options) {
       const size_t self = options->self - 1;
+      if (adjust) {
+ adjust(options);
+ }
+      std::ranges::copy(SecretOf(self), options->journal.vault.secret.data());
       options->access.is_on = true;
       std::ranges::transform(keys->files[self], std::back_inserter(options->access.own), KeyOf);
       options->access.client_number = [](const node::AccessKey& key) { return key[0]; };
@@ -139,8 +146,8 @@ class FiveMachines : public Household {
     };
   }
 
-  FiveMachines(std::shared_ptr<Keys> keys, size_t founders, uint64_t seed)
-      : Household(WithKeys(keys), {.seed = seed, .machines = kMachines, .voters = founders}),
+  FiveMachines(std::shared_ptr<Keys> keys, size_t founders, uint64_t seed, const AdjustNode& adjust)
+      : Household(WithKeys(keys, adjust), {.seed = seed, .machines = kMachines, .voters = founders}),
         keys_(std::move(keys)) {
     for (size_t machine = founders; machine < kMachines; ++machine) {
       SwitchOff(machine);

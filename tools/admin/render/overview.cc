@@ -10,6 +10,7 @@
 #include "tools/admin/render/render_crashes.h"
 #include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_journal.h"
+#include "tools/admin/render/render_vault.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/time_input.h"
@@ -233,6 +234,7 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
                        [&](const admin::Warning& warning) {
                          return NeedsUser(warning, filesystem.is_local_first());
                        });
+  overview.journal = status.journal();
   overview.local_files = filesystem.local().files();
   overview.has_more_local_files = filesystem.local().has_more_files();
   AddLocalProblems(filesystem.local(), &overview);
@@ -301,6 +303,7 @@ std::string ToText(const Overview& overview) {
     text += "  " + Printable(name) + std::string(width + 2 - name.size(), ' ') + machine.state +
             Printable(PathText(machine.peer)) + "\n";
   }
+  text += VaultsText(overview.journal);
   text += overview.cache.has_value() ? CacheText(*overview.cache) : "";
   if (overview.history.has_value()) {
     text += "History: " + HistoryText(*overview.history) + "\n";
@@ -331,6 +334,7 @@ nlohmann::json ToJson(const Overview& overview) {
            {"available_bytes", overview.used_bytes ? json(overview.available_bytes) : json()},
            {"history", overview.history ? HistoryJson(*overview.history) : json()},
            {"cache", overview.cache ? CacheJson(*overview.cache) : json()},
+           {"vaults", VaultsJson(overview.journal)},
            {"local_files", overview.local_files},
            {"has_more_local_files", overview.has_more_local_files},
            {"crashes", CrashesJson(overview.crashes)},

@@ -29,6 +29,7 @@ struct Overview {
   std::optional<admin::CacheStatus> cache{};
   uint64_t local_files = 0;
   bool has_more_local_files = false;
+  admin::JournalStatus journal{};  // for its vaults
   std::vector<Crash> crashes{};
   std::vector<admin::Warning> problems{};
 };

@@ -1,0 +1,130 @@
+// The phrase, and the files of a vault.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "kvcore/journal/vault/crypto.h"
+#include "kvcore/journal/vault/data_file.h"
+#include "kvcore/journal/vault/keys_file.h"
+#include "kvcore/journal/vault/phrase.h"
+
+namespace kvfs::journal::vault {
+namespace {
+
+class CountingRandom final : public env::Random {
+ public:
+  uint64_t Next() override { return ++count_ * 0x9e37'79b9'7f4a'7c15; }
+
+ private:
+  uint64_t count_ = 0;
+};
+
+class VaultFormats : public ::testing::Test {
+ protected:
+  Bytes NewSecret() { return DrawBytes(&random_, kKeyBytes); }
+
+  WritingKey NewWritingKey() {
+    WritingKey writing{{}, NewSecret()};
+    writing.key.set_id(DrawBytes(&random_, kKeyIdBytes));
+    writing.key.set_secret(NewSecret());
+    writing.key.set_verifier(VerifierOf(writing.signing_seed));
+    return writing;
+  }
+
+  // Returns the only chunk of a file, as a reader would.
+  static std::optional<Bytes> ReadBack(const std::string& path, ByteView file, const pb::Key& key) {
+    const std::optional<uint64_t> size = TailBytes(file);
+    const ByteView tail = file.substr(file.size() - std::min<uint64_t>(size.value_or(0), file.size()));
+    if (!KeyIdOf(path, tail).has_value()) {
+      return std::nullopt;
+    }
+    const Result<DataFile> opened = OpenTail(path, file.size(), tail, key);
+    if (!opened.ok()) {
+      return std::nullopt;
+    }
+    const pb::Item& item = opened->trailer.chunks(0);
+    const Result<Bytes> data = OpenItem(opened->file_key, item, file.substr(item.offset(), item.size()));
+    return data.ok() ? std::optional(*data) : std::nullopt;
+  }
+
+  CountingRandom random_;
+};
+
+TEST_F(VaultFormats, PhraseIsReadInAnyCaseAndSpacing) {
+  const Bytes secret = DrawBytes(&random_, kPhraseSecretBytes);
+  std::string typed = "\xef\xbb\xbf 1. ";
+  for (const char c : FormatPhrase(secret)) {
+    typed += c == ' ' ? ",\r\n" : std::string(1, static_cast<char>(c - 'a' + 'A'));
+  }
+  EXPECT_EQ(*ParsePhrase(typed), secret);
+}
+
+TEST_F(VaultFormats, PhraseWithAnyWrongLetterIsRefused) {
+  const std::string phrase = FormatPhrase(DrawBytes(&random_, kPhraseSecretBytes));
+  for (size_t i = 0; i < phrase.size(); ++i) {
+    for (char letter = 'a'; letter <= 'z'; ++letter) {
+      std::string typed = phrase;
+      typed[i] = letter;
+      EXPECT_EQ(ParsePhrase(typed).ok(), typed == phrase) << typed;
+    }
+  }
+}
+
+TEST_F(VaultFormats, RootOpensOnlyWithItsPhrase) {
+  const Bytes phrase = NewSecret();
+  Bytes root = MakeRoot(phrase, {7, NewSecret()}, &random_);
+  EXPECT_EQ(OpenRoot(root, phrase)->node, 7U);
+  EXPECT_EQ(OpenRoot(root, NewSecret()).status().code(), Code::kInvalidArgument);
+  root[20] ^= 1;
+  EXPECT_EQ(OpenRoot(root, phrase).status().code(), Code::kCorruption);
+}
+
+TEST_F(VaultFormats, KeysReachOnlyTheirReadersAndProveTheirSender) {
+  const Bytes sender = NewSecret();
+  const Bytes reader = NewSecret();
+  const Bytes removed = NewSecret();
+  pb::Keys keys;
+  keys.set_phrase_key(NewSecret());
+  keys.set_millis(5);
+  *keys.add_keys() = NewWritingKey().key;
+  const Bytes file =
+      MakeKeysFile(keys, sender, {{PublicKeyOf(reader)}, {PublicKeyOf(removed)}}, &random_);
+
+  EXPECT_EQ(OpenKeysFile(file, reader)->sender, PublicKeyOf(sender));
+  EXPECT_EQ(OpenKeysFile(file, reader)->keys.keys(0).secret(), keys.keys(0).secret());
+  EXPECT_TRUE(OpenKeysFile(file, removed)->is_removal_notice);
+  EXPECT_EQ(OpenKeysFile(file, removed)->keys.keys_size(), 0);
+  EXPECT_FALSE(OpenKeysFile(file, NewSecret()).has_value());
+  EXPECT_FALSE(file.contains(PublicKeyOf(sender)) || file.contains(PublicKeyOf(reader)));
+  EXPECT_FALSE(OpenKeysFile(file.substr(0, file.size() - 1), reader).has_value());
+}
+
+TEST_F(VaultFormats, DataFileShowsNothingAndNoticesAnyChange) {
+  const WritingKey writing = NewWritingKey();
+  const Bytes data = "the plain text of a chunk";
+  DataFileBuilder builder(writing, &random_);
+  builder.AddChunk(DigestOf(data), data);
+  Bytes file;
+  const std::string path = builder.Finish(1, std::nullopt, &file).path;
+
+  EXPECT_EQ(ReadBack(path, file, writing.key), data);
+  EXPECT_EQ(file.size(), 4096U);
+  EXPECT_FALSE(file.contains("plain") || file.contains(DigestOf(data)));
+  for (size_t i = 0; i < file.size(); i += 7) {
+    Bytes altered = file;
+    altered[i] ^= 1;
+    EXPECT_EQ(ReadBack(path, altered, writing.key), std::nullopt) << i;
+    EXPECT_EQ(ReadBack(path, file.substr(0, i), writing.key), std::nullopt) << i;
+  }
+}
+
+TEST_F(VaultFormats, ReaderOfAKeyCannotWriteWithIt) {
+  const WritingKey writing = NewWritingKey();
+  DataFileBuilder builder({writing.key, NewSecret()}, &random_);
+  builder.AddChunk(DigestOf("forged"), "forged");
+  Bytes file;
+  const std::string path = builder.Finish(1, std::nullopt, &file).path;
+  EXPECT_EQ(ReadBack(path, file, writing.key), std::nullopt);
+}
+
+}  // namespace
+}  // namespace kvfs::journal::vault

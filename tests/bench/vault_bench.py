@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""Times a vault against restic, both over SFTP with a round trip of 20 ms.
+
+    KVFS_BIN=BIN_DIRECTORY vault_bench.py [--files 10000] [--mib 1024]
+
+Needs root, sshd and restic."""
+
+import argparse
+import json
+import os
+import shutil
+import sys
+import time
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster"))
+
+from joined_machines import ENVIRONMENT, JoinedMachines  # noqa: E402
+from slow_network import SlowNetwork  # noqa: E402
+from ssh_server import SshServer  # noqa: E402
+
+
+def make_files(top, files, mib):
+    for number in range(files):
+        path = top / f"d{number // 100}" / str(number)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(os.urandom(500 + number % 8000))
+    for number in range(0, mib, 64):
+        (top / f"large{number}").write_bytes(os.urandom(min(64, mib - number) << 20))
+
+
+def measure(machines, cleanups, arguments):
+    base, folder, address = machines.base, machines.path(1), machines.network.address(2)
+    server = SshServer(cleanups, base / "ssh", machines.network.on(2), address, "Subsystem sftp internal-sftp\n")
+    machines.environment = {**ENVIRONMENT, "PATH": f"{server.bin}:{ENVIRONMENT['PATH']}",
+                            "RESTIC_PASSWORD": "bench", "RESTIC_CACHE_DIR": str(base / "cache"),
+                            "RESTIC_REPOSITORY": f"sftp:root@{address}:{base}/restic"}
+    machines.remount(1)
+    place = f"root@{address}:{base}/vault"
+
+    def timed(*command):
+        began = time.monotonic()
+        machines.run(1, *command)
+        return time.monotonic() - began
+
+    def is_behind():
+        status = machines.run(1, "kvfs", "status", "--json", folder, code=None)
+        return json.loads(status.stdout)["vaults"][0]["behind_changes"] > 0
+
+    make_files(base / "source", arguments.files, arguments.mib)
+    machines.run(1, "kvfs", "invite", folder)  # so that the conversion is not timed
+    machines.run(1, "kvfs", "import", base / "source", folder)
+    machines.run(1, "restic", "init")
+    rows = {"first upload": (timed("kvfs", "vault", "add", "--phrase-file", base / "phrase", place, folder),
+                             timed("restic", "backup", base / "source"))}
+    received, began = machines.network.received(2) + machines.network.received(1), time.monotonic()
+    (folder / "note").write_text("a note\n")
+    while is_behind():
+        time.sleep(0.1)
+    traffic = machines.network.received(2) + machines.network.received(1) - received
+    print(f"a saved note: {time.monotonic() - began:.1f} s, {traffic >> 10} KiB")
+    for name in ("source", "cache"):
+        shutil.rmtree(base / name)
+    rows["recovery"] = (timed("sh", "-c", 'kvfs recover "$1" "$2" <"$0"', base / "phrase", place, base / "a"),
+                        timed("sh", "-c", 'restic restore latest --target "$0" && sync -f "$0"', base / "b"))
+    for name, (ours, theirs) in rows.items():
+        print(f"{name}: kvfs {ours:.1f} s, restic {theirs:.1f} s, ratio {ours / theirs:.2f}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--files", type=int, default=10_000)
+    parser.add_argument("--mib", type=int, default=1024)
+    arguments = parser.parse_args()
+    machines = JoinedMachines(1, lambda _: NETWORK_CALL)
+    cleanups = unittest.TestCase()
+    try:
+        measure(machines, cleanups, arguments)
+    finally:
+        cleanups.doCleanups()
+        machines.close()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,301 @@
+"""The promises of doc/guides/vaults.md, on real mounts and real places."""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+import unittest
+
+import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
+from harness import wait_for
+from joined_machines import ENVIRONMENT, JoinedMachines, eventually
+from ssh_server import SshServer
+
+
+class VaultCase(unittest.TestCase):
+    count = 1
+    thin = ()
+
+    def setUp(self):
+        self.m = JoinedMachines(self.count, thin=self.thin)
+        self.addCleanup(self.m.close)
+        self.disk = self.m.base / "disk"
+        self.disk.mkdir()
+        self.directory = self.disk / "vault"
+        self.place = str(self.directory)
+        self.phrase = self.m.base / "phrase"
+        self.recoveries = 0
+
+    def kvfs(self, machine, *words, code=0):
+        done = self.m.run(machine, "kvfs", *words, self.m.path(machine), code=code)
+        return done.stdout + done.stderr
+
+    def add(self, machine=1, code=0):
+        return self.kvfs(machine, "vault", "add", "--phrase-file", self.phrase, self.place, code=code)
+
+    def vault(self, machine=1):
+        return json.loads(self.m.run(machine, "kvfs", "status", "--json", self.m.path(machine),
+                                     code=None).stdout)["vaults"][0]
+
+    def files(self):
+        return {path: path.read_bytes() for path in self.directory.rglob("*") if path.is_file()}
+
+    def size(self):
+        return sum(map(len, self.files().values()))
+
+    def largest(self):
+        return max(self.files().items(), key=lambda file: len(file[1]))
+
+    def recover(self, *words, code=0):
+        done = self.m.run(1, "sh", "-c", 'exec kvfs recover "$@" <"$0"', self.phrase, self.place, *words,
+                          code=code)
+        return done.stdout + done.stderr
+
+    def fill(self):
+        self.m.shell(1, "", "mkdir letters; echo dear-aunt-agatha > letters/to-agatha; ln -s letters link;"
+                            "ln letters/to-agatha twice; chmod 640 twice; head -c 5M /dev/urandom > large;"
+                            "yes secret-recipe | head -c 300K > recipe")
+
+    def assert_recovers(self, machine=1):
+        self.recoveries += 1
+        target = self.m.base / f"recovered{self.recoveries}"
+        self.recover(target)
+        self.assertEqual(harness.describe_tree(target, times=False),
+                         harness.describe_tree(self.m.path(machine), times=False))
+
+    def round_trip(self):
+        self.fill()
+        self.add()
+        self.m.shell(1, "", "rm large; echo later > later")
+        self.kvfs(1, "sync")
+        self.kvfs(1, "vault", "check", "--tidy")
+        self.assertLess(self.size(), 1 << 20)
+        self.assert_recovers()
+
+
+class OneMachine(VaultCase):
+    def test_standalone_folder_gets_a_vault_and_comes_back(self):
+        self.round_trip()
+        self.assertIn("up to date", self.vault()["summary"])
+        self.assertIn(f"vault {self.place}: up to date", self.kvfs(1, "status"))
+        before = self.files()
+        self.kvfs(1, "umount")
+        self.phrase.write_text(self.phrase.read_text().upper().replace(" ", "\r\n"))
+        self.assertIn("every file can be recovered", self.recover("--trial"))
+        self.assertEqual(self.files(), before)
+
+    def test_vault_has_no_name_no_content_and_no_ignored_file(self):
+        self.fill()
+        self.add()
+        self.m.path(1, ".kvfsignore").write_text("*.private\n")
+        self.kvfs(1, "sync")
+        before = self.size()
+        self.m.path(1, "diary.private").write_bytes(os.urandom(2 << 20))
+        self.kvfs(1, "sync")
+        self.assertLess(self.size() - before, 1 << 20)
+        everything = b"".join(bytes(path.relative_to(self.disk)) + data for path, data in self.files().items())
+        for text in (b"agatha", b"letters", b"secret-recipe", self.m.path(1, "large").read_bytes()[:32]):
+            self.assertNotIn(text, everything)
+        words = self.phrase.read_bytes().strip()
+        self.assertFalse([path for path in self.m.data(1).rglob("*") if path.is_file() and words in path.read_bytes()])
+        self.recover(self.m.base / "back")
+        self.assertFalse((self.m.base / "back" / "diary.private").exists())
+
+    def test_refusals_change_nothing(self):
+        self.assertIn("--phrase-file", self.kvfs(1, "vault", "add", self.place, code=1))
+        self.place = str(self.m.path(1, "inside"))
+        self.assertIn("lies in the folder", self.add(code=1))
+        self.place = str(self.disk / "unplugged" / "vault")
+        self.add(code=1)
+        (self.disk / "photo").touch()
+        self.place = str(self.disk)
+        self.assertIn("has other files", self.add(code=1))
+        self.assertIn("standalone", self.kvfs(1, "status"))
+        self.assertFalse(self.phrase.exists() or self.directory.exists())
+
+    def test_terminal_has_to_type_the_phrase(self):
+        near, far = os.openpty()
+        command = subprocess.Popen([*self.m.network.on(1), "kvfs", "vault", "add", self.place, self.m.path(1)],
+                                   stdin=far, stdout=far, stderr=far, env={**os.environ, **ENVIRONMENT})
+        self.addCleanup(lambda: (command.kill(), command.wait(), os.close(near)))
+        os.close(far)
+
+        def read_to_prompt():
+            shown = ""
+            while "Type the phrase" not in shown:
+                shown += os.read(near, 4096).decode()
+            return shown
+
+        phrase = next(line for line in read_to_prompt().splitlines() if line.startswith("    "))
+        os.write(near, b"yes\n")
+        read_to_prompt()
+        self.assertFalse(self.directory.exists())
+        os.write(near, phrase.encode() + b"\n")
+        self.assertEqual(command.wait(60), 0)
+        self.phrase.write_text(phrase)
+        self.recover("--trial")
+
+    def test_altered_content_is_never_shown_and_is_uploaded_again(self):
+        self.fill()
+        self.add()
+        path, data = self.largest()
+        path.write_bytes(data[:3_000_000] + bytes(8) + data[3_000_008:])
+        self.assertIn("large", self.recover(self.m.base / "partial", code=2))
+        self.assertFalse((self.m.base / "partial" / "large").exists())
+        self.assertIn("uploaded again", self.kvfs(1, "vault", "check", code=2))
+        self.assert_recovers()
+
+    def test_deleted_files_are_reported_and_uploaded_again(self):
+        self.fill()
+        self.add()
+        for doomed in (lambda: self.largest()[0].unlink(), (self.directory / "root").unlink,
+                       lambda: shutil.rmtree(self.directory / "keys"), lambda: shutil.rmtree(self.directory / "log")):
+            doomed()
+            self.assertIn("altered or gone", self.kvfs(1, "sync"))
+            self.assert_recovers()
+
+    def test_missing_disk_is_not_filled(self):
+        self.add()
+        self.directory.rename(self.disk / "away")
+        self.directory.mkdir()
+        self.fill()
+        self.assertIn("not there", self.kvfs(1, "sync", code=2))
+        self.assertEqual(os.listdir(self.directory), [])
+        (self.disk / "away").rename(self.directory)
+        self.kvfs(1, "sync")
+        self.assert_recovers()
+
+    def test_full_vault_needs_only_room(self):
+        harness.run(["mount", "-t", "tmpfs", "-o", "size=2M", "tmpfs", self.disk])
+        self.add()
+        self.fill()
+        self.assertIn("No space", self.kvfs(1, "sync", code=2))
+        self.recover("--trial")
+        harness.run(["mount", "-o", "remount,size=30M", self.disk])
+        wait_for("the upload", lambda: self.vault()["behind_changes"] == 0, 90)
+        self.assert_recovers()
+
+    def test_limit_pause_and_kill_in_an_upload(self):
+        self.add()
+        self.m.remount(1, "-o", "bwlimit=256K")
+        self.fill()
+        began = time.monotonic()
+        wait_for("a part of a pack", lambda: self.size() > 600_000)
+        self.assertLess(self.size(), (time.monotonic() - began + 2) * (256 << 10))
+        self.kvfs(1, "pause")
+        self.assertIn("paused", self.kvfs(1, "sync", code=2))
+        paused = self.size()
+        time.sleep(2.5)
+        self.assertLessEqual(self.size(), paused + (256 << 10))
+        self.kvfs(1, "resume")
+        wait_for("the upload to go on", lambda: self.size() > paused + 600_000)
+        harness.kill_all(str(self.m.data(1)))
+        self.recover("--trial")
+        eventually(lambda: self.m.remount(1, "-o", "bwlimit=1G"))
+        self.kvfs(1, "sync")
+        self.assert_recovers()
+
+    def test_removed_vault_is_left_alone(self):
+        self.add()
+        self.kvfs(1, "vault", "remove", self.place)
+        before = self.files()
+        self.fill()
+        self.assertNotIn("vault", self.kvfs(1, "sync"))
+        self.assertEqual(self.files(), before)
+        self.assertIn("phrase stays the same", self.add())
+        self.assert_recovers()
+
+
+class Places(VaultCase):
+    def require(self, program):
+        if shutil.which(program) is None:
+            assert os.environ.get("CI") != "true", f"there is no {program}, and CI=true allows no skipping"
+            self.skipTest(f"no {program}")
+
+    def test_ssh_account(self):
+        server = SshServer(self, self.m.base / "ssh", self.m.network.on(1), "127.0.0.1:2222",
+                           "Subsystem sftp internal-sftp\n")
+        self.m.environment = {**ENVIRONMENT, "PATH": f"{server.bin}:{ENVIRONMENT['PATH']}"}
+        self.m.remount(1)
+        self.place = f"sftp://root@127.0.0.1:2223{self.directory}"
+        self.assertIn("Connection refused", self.add(code=1))
+        self.place = f"sftp://root@127.0.0.1:2222{self.directory}"
+        self.round_trip()
+
+    def test_exfat(self):
+        self.require("mount.exfat-fuse")
+        image = self.m.base / "image"
+        harness.run(["truncate", "-s", "64M", image])
+        harness.run(["mkfs.exfat", image])
+        harness.run(["mount", "-t", "exfat-fuse", "-o", "loop", image, self.disk])
+        self.round_trip()
+
+    def test_rclone_mount(self):
+        self.require("rclone")
+        remote = self.m.base / "remote"
+        remote.mkdir()
+        rclone = subprocess.Popen(["rclone", "mount", "--config", "/dev/null", "--cache-dir",
+                                   self.m.base / "cache", remote, self.disk])
+        self.addCleanup(lambda: (rclone.kill(), rclone.wait()))
+        wait_for("rclone", lambda: os.path.ismount(self.disk))
+        self.round_trip()
+
+
+class NeverTogether(VaultCase):
+    count = 2
+
+    def setUp(self):
+        super().setUp()
+        self.fill()
+        for machine in (1, 2):
+            self.add(machine)
+        self.m.separate()
+
+    def exchange(self):
+        for machine in (1, 2, 1, 2):
+            self.kvfs(machine, "sync")
+
+    def test_changes_and_conflicts_arrive(self):
+        for machine in (1, 2):
+            self.m.shell(machine, "", "echo $M > own$M; head -c 400K /dev/urandom > recipe")
+        self.assertIn("from a vault", self.kvfs(1, "sync"))
+        self.exchange()
+        self.m.check_one_tree()
+        self.assertEqual([len(self.m.conflicts(machine)) for machine in (1, 2)], [1, 1])
+        self.assertEqual([one["last_visit_millis"] > 0 for one in self.vault()["machines"]], [True, True])
+        self.assert_recovers()
+
+    def test_programs_get_events(self):
+        watcher = subprocess.Popen(["inotifywait", "-t", "60", "-e", "close_write", self.m.path(2, "recipe")],
+                                   stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+        self.addCleanup(lambda: (watcher.kill(), watcher.communicate()))
+        while b"established" not in watcher.stderr.readline():
+            self.assertIsNone(watcher.poll())
+        self.m.shell(1, "", "echo more >> recipe")
+        self.exchange()
+        self.assertEqual(watcher.wait(), 0)
+
+    def test_removed_machine_gets_nothing_new_and_keeps_its_confirmed_work(self):
+        self.m.shell(2, "", "echo work > confirmed")
+        self.kvfs(2, "sync")
+        self.kvfs(1, "remove", "--force", "2")
+        self.m.shell(1, "", "test -e confirmed; echo later > secret")
+        self.kvfs(1, "sync")
+        self.assertIn("removed this machine", self.kvfs(2, "sync", code=2))
+        self.assertFalse(self.m.path(2, "secret").exists())
+        self.assert_recovers()
+
+
+class Thin(VaultCase):
+    count = 2
+    thin = (2,)
+
+    def test_thin_machine_is_refused(self):
+        self.assertIn("only a cache", self.add(2, code=1))
+        self.assertFalse(self.directory.exists() or self.phrase.exists())
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,362 @@
+// Machines that never meet, and sync through a vault.
+#include "kvcore/journal/vault/phrase.h"
+#include "kvcore/journal/vault/recovery.h"
+#include "kvcore/journal/vault/sim_storage_test_support.h"
+#include "kvcore/journal/vault/vaults.h"
+#include "kvcore/node/access/vault_membership.h"
+#include "tests/sim/local_first/roster_test_support.h"
+#include "tests/support/memory_local_store.h"
+#include "tests/support/seeds.h"
+
+namespace kvfs::sim {
+namespace {
+
+namespace vault = journal::vault;
+using vault::Depth;
+
+// A base class, so that it outlives the nodes.
+struct WithPlace {
+  vault::SimPlace place;
+};
+
+class Vault : protected WithPlace, public FiveMachines {
+ protected:
+  explicit Vault(uint64_t seed = 11)
+      : FiveMachines(3, seed, [held = &place](node::ClusterNodeOptions* options) {
+          options->journal.vault.pack_bytes = 512U << 10;
+          options->journal.vault.open = [held](const std::string& /*place*/) {
+            return Result<std::unique_ptr<vault::Storage>>(std::make_unique<vault::SimStorage>(held));
+          };
+        }) {
+    place.scheduler = &nodes_.world().scheduler();
+    place.random = &nodes_.world().random();
+    Write(kA, "first", Chunks("ab"));
+    Sleep(10 * kSecond);
+    for (const size_t machine : {kA, kB, kC}) {
+      const Status added = nodes_.Run(VaultsOf(machine)->Add("v", machine == kA ? phrase_ : ""));
+      EXPECT_TRUE(added.ok()) << added.ToString();
+      EXPECT_EQ(Sync(machine), "");
+    }
+    DropAlso([](const env::Message& message) { return message.from != message.to; });
+    Sleep(30 * kSecond);
+  }
+
+  vault::Vaults* VaultsOf(size_t machine) { return JournalOf(machine).vaults(); }
+  admin::VaultStatus StatusOf(size_t machine) { return VaultsOf(machine)->Describe().at(0); }
+  journal::Frontier RecordsOn(size_t machine) {
+    return JournalOf(machine).shared().journal->extent().applied;
+  }
+
+  // As `kvfs sync`. Returns the problem, if there is one.
+  std::string Sync(size_t machine, Depth depth = Depth::kList) {
+    const journal::Frontier records = RecordsOn(machine);
+    VaultsOf(machine)->Request(depth);
+    const uint64_t visit = StatusOf(machine).requested_visits();
+    EXPECT_TRUE(Within(600 * kSecond, [&] { return StatusOf(machine).served_visits() >= visit; }));
+    const admin::VaultStatus status = StatusOf(machine);
+    if (!status.problem().empty() || status.incomplete_files() > 0) {
+      return status.problem().empty() ? "incomplete" : status.problem();
+    }
+    JoinInto(&confirmed_, records);
+    return "";
+  }
+  void SyncAll(Depth depth = Depth::kList, int rounds = 2) {
+    for (int round = 0; round < rounds; ++round) {
+      for (const size_t machine : {kA, kB, kC}) {
+        EXPECT_EQ(Sync(machine, depth), "") << "machine " << machine;
+        Sleep(3 * kSecond);
+      }
+    }
+  }
+
+  struct Recovered {
+    Status status;
+    journal::Frontier records;
+    uint64_t unreadable_files = 0;
+  };
+
+  // Works on the vault as it is at this moment, as if all machines had just been lost.
+  Recovered Recover(const std::string& distrusted = "") {
+    vault::SimPlace copy = place;
+    copy.fail_one_in = 0;
+    copy.max_delay_micros = 1;
+    vault::SimStorage storage(&copy);
+    MemoryLocalStore store;
+    const fs::FilesystemRules rules;
+    const auto membership = [&](const vault::Founder& founder) {
+      return node::RecoveryMembership(founder.node, founder.key, distrusted);
+    };
+    const auto recovery = nodes_.Run(vault::Recovery::Open(
+        {&storage, &store, &rules, membership, nodes_.client_env(0).clock, place.scheduler}, phrase_));
+    const auto state = recovery.ok() ? nodes_.Run((*recovery)->Rebuild()) : recovery.status();
+    const auto verdict =
+        state.ok() ? nodes_.Run((*recovery)->ReadContent([](uint64_t) {})) : state.status();
+    EXPECT_EQ(copy.written_bytes, place.written_bytes);
+    return verdict.ok() ? Recovered{{}, state->records, verdict->unreadable_files}
+                        : Recovered{verdict.status(), {}};
+  }
+  void ExpectRecovery() {
+    const Recovered recovered = Recover();
+    ASSERT_TRUE(recovered.status.ok()) << recovered.status.ToString();
+    EXPECT_TRUE(CoversAll(recovered.records, confirmed_));
+    EXPECT_EQ(recovered.unreadable_files, 0U);
+  }
+
+  std::map<std::string, Bytes> FilesOn(size_t machine) {
+    std::map<std::string, Bytes> files;
+    for (const std::string& name : Names(machine)) {
+      const Bytes content = Read(machine, name);
+      EXPECT_FALSE(content.starts_with("errno")) << name << " on machine " << machine;
+      files[name] = ToHex(AsBytes(Sha256(content)));
+    }
+    return files;
+  }
+  void ExpectOneTree() {
+    EXPECT_EQ(FilesOn(kA), FilesOn(kB));
+    EXPECT_EQ(FilesOn(kA), FilesOn(kC));
+  }
+
+  const Bytes phrase_ = Bytes(vault::kPhraseSecretBytes, 'p');
+  journal::Frontier confirmed_;
+};
+
+TEST_F(Vault, CarriesChangesWithoutACommand) {
+  Write(kA, "note", "hello");
+  EXPECT_TRUE(Within(10 * kSecond, [&] { return StatusOf(kA).behind_changes() == 0; }));
+  Write(kB, "other", "work");
+  EXPECT_TRUE(Shows(kB, "note", "hello"));
+}
+
+TEST_F(Vault, GivesConflictsAsALinkDoes) {
+  Write(kA, "first", Chunks("ac"));
+  Write(kB, "first", Chunks("ad"));
+  SyncAll();
+  EXPECT_EQ(Names(kC).size(), 2U);
+  ExpectOneTree();
+  ExpectRecovery();
+}
+
+TEST_F(Vault, SettlesRecordsAndFreesChunksOnTheMachines) {
+  Write(kB, "large", Chunks("xyz"));
+  SyncAll();
+  Remove(kC, "large");
+  SyncAll(Depth::kList, 6);
+  EXPECT_EQ(CopiesOf('x'), 0U);
+  for (const size_t machine : {kA, kB, kC}) {
+    EXPECT_EQ(CountKeys(machine, journal::Table::kRecord), 0U);
+    EXPECT_THAT(StuckJobs(machine), IsEmpty());
+  }
+}
+
+TEST_F(Vault, FreesOnlyAfterEveryUserHasVisited) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  SwitchOff(kC);
+  Remove(kA, "large");
+  for (const size_t machine : {kA, kB, kA, kB}) {
+    EXPECT_EQ(Sync(machine, Depth::kTidy), "");
+  }
+  EXPECT_GT(place.size(), 2'000'000U);
+  EXPECT_TRUE(StatusOf(kA).machines(kC).delays_freeing());
+  Boot(kC);
+  SyncAll(Depth::kTidy);
+  EXPECT_LT(place.size(), 400'000U);
+  EXPECT_EQ(StatusOf(kB).lost_files(), 0U);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, KeepsTheContentOfAFileThatAnEditBringsBack) {
+  Bytes content = RandomBytes(1'500'000);
+  Write(kA, "doc", content);
+  SyncAll();
+  nodes_.node(kB)->SetPaused(true);
+  ASSERT_EQ(Try(kB, &SimFiles::WriteAt, std::string("doc"), uint64_t{0}, Bytes("edit")), 0);
+  Remove(kA, "doc");
+  EXPECT_EQ(Sync(kA, Depth::kTidy), "");
+  EXPECT_GT(StatusOf(kA).retired_bytes(), 1'000'000U);
+  nodes_.node(kB)->SetPaused(false);
+  SyncAll(Depth::kTidy);
+  ExpectRecovery();
+  EXPECT_TRUE(Shows(kC, "doc", content.replace(0, 4, "edit")));
+}
+
+TEST_F(Vault, IsRefilledAfterARollback) {
+  const auto earlier = place.files;
+  const journal::Frontier before = confirmed_;
+  Write(kA, "later", RandomBytes(700'000));
+  SyncAll();
+  place.files = earlier;
+  const Recovered recovered = Recover();
+  EXPECT_TRUE(CoversAll(recovered.records, before) && !CoversAll(recovered.records, confirmed_));
+  EXPECT_EQ(recovered.unreadable_files, 0U);
+  EXPECT_EQ(Sync(kB), "");
+  EXPECT_GT(StatusOf(kB).lost_files(), 0U);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, RepairsAnyFileThatIsAlteredOrGone) {
+  Write(kA, "large", RandomBytes(700'000));
+  SyncAll();
+  for (int step = 0; step < 16; ++step) {
+    auto file = std::next(place.files.begin(), static_cast<int>(place.random->Next() % place.files.size()));
+    SCOPED_TRACE(file->first);
+    if (step % 2 == 0) {
+      place.files.erase(file);
+    } else {
+      file->second[place.random->Next() % file->second.size()] ^= 1;
+    }
+    SyncAll(Depth::kCheck, 1);
+    ExpectRecovery();
+  }
+  EXPECT_GT(StatusOf(kA).lost_files(), 0U);
+  ExpectOneTree();
+}
+
+TEST_F(Vault, GoesOnByItselfOnceThereIsRoom) {
+  place.capacity = place.size() + 100'000;
+  Write(kA, "large", RandomBytes(700'000));
+  EXPECT_THAT(Sync(kA), HasSubstr("full"));
+  ExpectRecovery();
+  place.capacity = UINT64_MAX;
+  Sleep(700 * kSecond);
+  EXPECT_EQ(StatusOf(kA).behind_changes(), 0U);
+}
+
+TEST_F(Vault, IsNotWrittenWhileItsDiskIsMissingOrSyncIsPaused) {
+  const auto disk = std::exchange(place.files, {});
+  Write(kA, "note", "hello");
+  EXPECT_THAT(Sync(kA), HasSubstr("not there"));
+  EXPECT_THAT(place.files, IsEmpty());
+  for (const size_t machine : {kA, kB, kC}) {
+    nodes_.node(machine)->SetPaused(true);
+  }
+  place.files = disk;
+  const uint64_t calls = place.calls;
+  Sleep(kHour);
+  EXPECT_EQ(place.calls, calls);
+  nodes_.node(kA)->SetPaused(false);
+  EXPECT_EQ(Sync(kA), "");
+  EXPECT_EQ(StatusOf(kA).lost_files(), 0U);
+}
+
+TEST_F(Vault, GivesARemovedMachineNoKeyOfALaterFile) {
+  Write(kC, "before", RandomBytes(300'000));
+  SyncAll();
+  LockOut(kA, kC);
+  const auto earlier = place.files;
+  Write(kA, "secret", RandomBytes(700'000));
+  EXPECT_EQ(Sync(kA), "");
+  EXPECT_EQ(Sync(kB), "");
+  Write(kB, "secret too", "text");
+  EXPECT_EQ(Sync(kB), "");
+  Write(kC, "after", "by the thief");
+  EXPECT_THAT(Sync(kC), HasSubstr("removed this machine"));
+
+  std::set<Bytes> known;
+  for (const auto& [path, file] : place.files) {
+    if (const auto opened = vault::OpenKeysFile(file, SecretOf(kC))) {
+      for (const vault::pb::Key& key : opened->keys.keys()) {
+        known.insert(key.id());
+      }
+    }
+  }
+  EXPECT_THAT(known, ::testing::Not(IsEmpty()));
+  // The removed machine may have written once more before it heard of it.
+  size_t sealed_bytes = 0;
+  for (const auto& [path, file] : place.files) {
+    if (!earlier.contains(path) && !path.starts_with("keys")) {
+      const auto id = vault::KeyIdOf(path, ByteView(file).substr(file.size() - *vault::TailBytes(file)));
+      EXPECT_FALSE(known.contains(*id)) << path;
+      sealed_bytes += file.size();
+    }
+  }
+  EXPECT_GT(sealed_bytes, 700'000U);
+  EXPECT_EQ(Read(kC, "secret"), no_file_);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, StopsWhenTwoMachinesHaveRemovedEachOther) {
+  SwitchOff(kC);
+  nodes_.node(kB)->SetPaused(true);
+  LockOut(kA, kB);
+  LockOut(kB, kA);
+  EXPECT_EQ(Sync(kA), "");
+  nodes_.node(kB)->SetPaused(false);
+  EXPECT_EQ(Sync(kB), "");
+  Boot(kC);
+  EXPECT_THAT(Sync(kC), HasSubstr("removed each other"));
+  EXPECT_EQ(Recover().status.code(), Code::kConflict);
+  EXPECT_TRUE(Recover("2").status.ok());
+  LockOut(kC, kB);
+  EXPECT_EQ(Sync(kC), "");
+}
+
+TEST_F(Vault, StaysNearTheSizeOfTheLiveData) {
+  WriteDocuments();
+  const size_t days = std::getenv("KVFS_LONG") != nullptr ? 365 : 16;
+  for (size_t day = 0; day < days; ++day) {
+    for (const size_t machine : {kA, kB}) {
+      EXPECT_EQ(Sync(machine), "");
+      Work(machine, 2 * day + machine);
+      Write(machine, "daily", RandomBytes(200'000));
+      EXPECT_EQ(Sync(machine), "");
+    }
+    Sleep(kDay);
+  }
+  EXPECT_LT(place.size(), (kDocuments * kDocumentBytes + 200'000) * 3 / 2 + 1'000'000);
+  ExpectRecovery();
+}
+
+class VaultModel : public ::testing::WithParamInterface<uint64_t>, public Vault {
+ protected:
+  VaultModel() : Vault(GetParam()) {}
+
+  uint64_t Draw(uint64_t below) { return place.random->Next() % below; }
+
+  void Step(size_t machine) {
+    const std::string name = "f" + std::to_string(Draw(4));
+    const bool exists = Find(machine, name) != 0;
+    const uint64_t choice = Draw(10);
+    if (choice < 3 || (choice < 6 && !exists)) {
+      Write(machine, name, RandomBytes(Draw(2) == 0 ? 100 : 400'000));
+    } else if (choice == 3) {
+      EXPECT_EQ(Try(machine, &SimFiles::WriteAt, name, uint64_t{50}, RandomBytes(20)), 0);
+    } else if (choice == 4) {
+      Remove(machine, name);
+    } else if (choice == 5) {
+      EXPECT_EQ(Try(machine, &SimFiles::Rename, name, "f" + std::to_string(Draw(4))), 0);
+    } else if (choice == 6) {  // several at once
+      for (const size_t each : {kA, kB, kC}) {
+        VaultsOf(each)->Request(Depth::kTidy);
+      }
+    } else if (choice == 7) {
+      VaultsOf(machine)->Request(Depth::kTidy);
+      Sleep(static_cast<int64_t>(Draw(kSecond)));
+      nodes_.CutPower(machine);
+      Boot(machine);
+    } else {
+      Sync(machine);
+    }
+    Sleep(static_cast<int64_t>(Draw(2 * kSecond)));
+  }
+};
+
+TEST_P(VaultModel, RecoveryHasEveryConfirmedChangeAfterEachStep) {
+  place.fail_one_in = 150;
+  for (int step = 0; step < 60 && !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    place.capacity = step % 20 >= 16 ? place.size() + 200'000 : UINT64_MAX;
+    Step(Draw(3));
+    ExpectRecovery();
+  }
+  place.fail_one_in = 0;
+  place.capacity = UINT64_MAX;
+  SyncAll(Depth::kTidy, 3);
+  ExpectOneTree();
+  ExpectRecovery();
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, VaultModel, ::testing::ValuesIn(SEEDS_CALL));
+
+}  // namespace
+}  // namespace kvfs::sim

@@ -1,0 +1,28 @@
+#include "tools/vault/place.h"
+
+#include <gtest/gtest.h>
+
+namespace kvfs::tools {
+namespace {
+
+TEST(VaultPlace, HasOneSpelling) {
+  for (const auto& [typed, text] : std::initializer_list<std::pair<const char*, const char*>>{
+           {"/media/usb/kvfs/", "/media/usb/kvfs"},
+           {"./a:b", "./a:b"},
+           {"me@host:~/my vault", "me@host:my vault"},
+           {"me@[::1]:/srv/kvfs", "me@[::1]:/srv/kvfs"},
+           {"sftp://me@host/srv", "me@host:/srv"},
+           {"ssh://host:2222/~/kvfs", "sftp://host:2222/~/kvfs"}}) {
+    EXPECT_EQ(ParseVaultPlace(typed)->Text(), text);
+    EXPECT_EQ(ParseVaultPlace(text)->Text(), text);
+  }
+}
+
+TEST(VaultPlace, RefusesWhatIsNoServer) {
+  for (const char* const typed : {"", "host:", "-oOption=x:dir", "a;b:dir", "s3://bucket/dir"}) {
+    EXPECT_FALSE(ParseVaultPlace(typed).ok()) << typed;
+  }
+}
+
+}  // namespace
+}  // namespace kvfs::tools
