@@ -35,7 +35,8 @@ void AddVaultCommands(CLI::App* app, VaultFlags* flags, RecoverFlags* recover,
   vault->require_subcommand(1);
   CLI::App* const add = vault->add_subcommand("add", "Create a vault, or use an existing one");
   add->footer(kVaultAddFooter)->add_option("PLACE", flags->place, kVaultPlaceHelp)->required();
-  add->add_option("--phrase-file", flags->phrase_file, "Write a new vault's phrase to this new file")
+  add->add_option("--phrase-file", flags->phrase_file,
+                  "Write a new vault's phrase to this new file")
       ->type_name("FILE");
   (*actions)[add] = [flags] { return AddVault(*flags); };
 

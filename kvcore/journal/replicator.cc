@@ -69,7 +69,8 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
       tasks_(parts_.scheduler),
       syncer_(shared_, &tasks_),
       chunk_fetcher_(shared_, std::bind_front(&ThinCache::IsWanted, &cache_),
-{.exists = [this] { return !vaults_->empty(); }, .read = [this](Bytes id) { return vaults_->ReadChunk(std::move(id)); }}),
+                     {.exists = [this] { return !vaults_->empty(); },
+                      .read = [this](Bytes id) { return vaults_->ReadChunk(std::move(id)); }}),
       stream_(shared_, {.syncer = &syncer_,
                         .chunks = &chunk_fetcher_,
                         .stash = &stash_,
@@ -77,7 +78,15 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                         .tasks = &tasks_,
                         .before_record = [this] { return AwaitListener(); }}),
       throttle_(shared_, options.max_backlog_bytes),
-vaults_(std::make_unique<vault::Vaults>(vault::Host{.shared = shared_, .options = options.vault, .membership = parts_.membership.get(), .random = parts_.random, .syncer = &syncer_, .stash = &stash_, .fetcher = &chunk_fetcher_, .keeper = &keeper_, .drops = &drops_})) {
+      vaults_(std::make_unique<vault::Vaults>(vault::Host{.shared = shared_,
+                                                          .options = options.vault,
+                                                          .membership = parts_.membership.get(),
+                                                          .random = parts_.random,
+                                                          .syncer = &syncer_,
+                                                          .stash = &stash_,
+                                                          .fetcher = &chunk_fetcher_,
+                                                          .keeper = &keeper_,
+                                                          .drops = &drops_})) {
   trunk_.SetListener(std::bind_front(&Replicator::OnTrunkChanged, this));
 }
 

@@ -17,6 +17,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster"))
 
 from joined_machines import ENVIRONMENT, JoinedMachines  # noqa: E402
+import harness  # noqa: E402
 from slow_network import SlowNetwork  # noqa: E402
 from ssh_server import SshServer  # noqa: E402
 
@@ -36,6 +37,8 @@ def measure(machines, cleanups, arguments):
     machines.environment = {**ENVIRONMENT, "PATH": f"{server.bin}:{ENVIRONMENT['PATH']}",
                             "RESTIC_PASSWORD": "bench", "RESTIC_CACHE_DIR": str(base / "cache"),
                             "RESTIC_REPOSITORY": f"sftp:root@{address}:{base}/restic"}
+    machines.run(2, "kvfs", "umount", machines.path(2))  # it is only the server
+    machines.run(1, "kvfs", "remove", "--force", "2", folder)
     machines.remount(1)
     place = f"root@{address}:{base}/vault"
 
@@ -49,7 +52,6 @@ def measure(machines, cleanups, arguments):
         return json.loads(status.stdout)["vaults"][0]["behind_changes"] > 0
 
     make_files(base / "source", arguments.files, arguments.mib)
-    machines.run(1, "kvfs", "invite", folder)  # so that the conversion is not timed
     machines.run(1, "kvfs", "import", base / "source", folder)
     machines.run(1, "restic", "init")
     rows = {"first upload": (timed("kvfs", "vault", "add", "--phrase-file", base / "phrase", place, folder),
@@ -73,7 +75,7 @@ def main():
     parser.add_argument("--files", type=int, default=10_000)
     parser.add_argument("--mib", type=int, default=1024)
     arguments = parser.parse_args()
-    machines = JoinedMachines(1, lambda _: NETWORK_CALL)
+    machines = JoinedMachines(2, lambda _: SlowNetwork(20, Path(harness.make_base()), count=2))
     cleanups = unittest.TestCase()
     try:
         measure(machines, cleanups, arguments)

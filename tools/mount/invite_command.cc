@@ -63,12 +63,14 @@ Status DetachForRemount(const std::string& data_directory, RunRecord* daemon) {
   daemon->mountpoint = PresentMountPoint(data_directory, *daemon);
   KVFS_RETURN_IF_ERROR(SetRemountPlace(data_directory, daemon->mountpoint));
   KVFS_RETURN_IF_ERROR(
-      Detach(daemon->mountpoint).Annotate("the first invitation or vault has to remount the filesystem"));
+      Detach(daemon->mountpoint)
+          .Annotate("the first invitation or vault has to remount the filesystem"));
   TellDetached(*daemon);
   return Status::Ok();
 }
 
-Status StartListening(const InviteFlags& flags, const std::string& data_directory, const std::string& program) {
+Status StartListening(const InviteFlags& flags, const std::string& data_directory,
+                      const std::string& program) {
   KVFS_ASSIGN_OR_RETURN(const auto lock, RequestRemount(data_directory));
   std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(data_directory));
@@ -93,8 +95,7 @@ Status StartListening(const InviteFlags& flags, const std::string& data_director
     PrintError(program, kept.message() + "; pass --data to later mounts");
   }
   PrintError(program, daemon->mountpoint + " is now local-first, and listens on port " +
-                                transport::PortOf(settings.listen) + " as " +
-                                settings.nodes[0].name);
+                          transport::PortOf(settings.listen) + " as " + settings.nodes[0].name);
   const Result<std::string> history = TurnHistoryOn(data_directory);
   PrintError(program,
              (history.ok() ? *history : "history is off (" + history.status().message() + ")") +

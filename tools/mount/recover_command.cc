@@ -110,8 +110,8 @@ Result<std::string> RecoveryTarget(const RecoverFlags& flags, const std::string&
   }
   KVFS_ASSIGN_OR_RETURN(const std::string target, ResolvedPath(flags.directory));
   std::error_code error;
-  if (std::filesystem::exists(target, error) && !(std::filesystem::is_directory(target, error) &&
-                                                  std::filesystem::is_empty(target, error))) {
+  if (std::filesystem::exists(target, error) &&
+      !(std::filesystem::is_directory(target, error) && std::filesystem::is_empty(target, error))) {
     return Status::AlreadyExists(target + " is not empty; name an empty or new directory");
   }
   if (IsWithin(target, place)) {
@@ -129,8 +129,9 @@ void PrintRecoveredState(const Recovery::State& state) {
               LocalTimeText(write.millis));
   }
   if (state.unusable_batches > 0) {
-    PrintError(kRecoverProgram, Plural(state.unusable_batches, "later upload is", "later uploads are") +
-                                    " incomplete or damaged, and left out");
+    PrintError(kRecoverProgram,
+               Plural(state.unusable_batches, "later upload is", "later uploads are") +
+                   " incomplete or damaged, and left out");
   }
 }
 

@@ -22,7 +22,9 @@ constexpr char kRemoveProgram[] = "kvfs remove";
 void ReadVaultsBeforeRemoval(const std::string& store) {
   constexpr double kVisitSeconds = 60;
   if (const auto visits = VisitVaults(store, kVisitSeconds); visits.ok() && !visits->are_complete) {
-    PrintError(kRemoveProgram, "a vault could not be read first, so the machine's latest changes there may be left out");
+    PrintError(
+        kRemoveProgram,
+        "a vault could not be read first, so the machine's latest changes there may be left out");
   }
 }
 

@@ -124,7 +124,8 @@ Status WritePhraseFile(const std::string& path, const std::string& phrase) {
 
 // Typing it shows that the user has a copy which works.
 Status ShowPhrase(const Bytes& secret) {
-  std::cerr << "This is the vault's recovery phrase:\n\n    " << journal::vault::FormatPhrase(secret)
+  std::cerr << "This is the vault's recovery phrase:\n\n    "
+            << journal::vault::FormatPhrase(secret)
             << "\n\nAfter the loss of all machines, only the phrase opens the vault. No machine\n"
                "stores it. Write it down, and keep it away from the machines and the vault.\n\n";
   for (std::string line;;) {

@@ -144,7 +144,9 @@ class StoreWorker {
 class ThreadedStorage final : public journal::vault::Storage {
  public:
   ThreadedStorage(const VaultPlace& place, uint64_t rate, env::Scheduler* scheduler)
-      : top_(place.path), scheduler_(scheduler), worker_(std::make_shared<StoreWorker>(place, rate)) {
+      : top_(place.path),
+        scheduler_(scheduler),
+        worker_(std::make_shared<StoreWorker>(place, rate)) {
     std::thread([worker = worker_] { worker->Run(); }).detach();
   }
   ~ThreadedStorage() override { worker_->SetSuspended(true, /*ends=*/true); }

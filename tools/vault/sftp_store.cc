@@ -62,7 +62,8 @@ class SftpStore final : public BlockingStore {
 
   Status MakeDirectory(const std::string& directory) override {
     return InSession([&]() -> Status {
-      const uint32_t making = session_->Send(Type::kMakeDirectory, String(directory) + WithMode(0770));
+      const uint32_t making =
+          session_->Send(Type::kMakeDirectory, String(directory) + WithMode(0770));
       const uint32_t looking = session_->Send(Type::kStat, String(directory));
       KVFS_ASSIGN_OR_RETURN(const Reply made, session_->Await(making));
       KVFS_ASSIGN_OR_RETURN(const Reply found, session_->Await(looking));
@@ -211,8 +212,10 @@ class SftpStore final : public BlockingStore {
       return Status::Ok();
     }
     const std::string parent = std::filesystem::path(path).parent_path();
-    const Bytes request = String(parent.empty() ? "." : parent) + Number32(kOpenToRead) + Number32(0);
-    KVFS_ASSIGN_OR_RETURN(const Reply opened, session_->Await(session_->Send(Type::kOpen, request)));
+    const Bytes request =
+        String(parent.empty() ? "." : parent) + Number32(kOpenToRead) + Number32(0);
+    KVFS_ASSIGN_OR_RETURN(const Reply opened,
+                          session_->Await(session_->Send(Type::kOpen, request)));
     if (opened.type != Type::kHandle) {
       return Status::Ok();
     }

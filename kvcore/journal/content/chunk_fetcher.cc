@@ -233,7 +233,8 @@ Task<Result<bool>> ChunkFetcher::FetchMissing() {
   const auto is_connected = [this](env::NodeId member) {
     return member != shared_.self() && shared_.progress->IsConnected(member);
   };
-  if (members->nodes.size() > 1 && std::ranges::none_of(members->nodes, is_connected) && !fallback_.exists()) {
+  if (members->nodes.size() > 1 && std::ranges::none_of(members->nodes, is_connected) &&
+      !fallback_.exists()) {
     co_return Status::Unavailable("the machines that have the rest of the content are unreachable");
   }
   std::vector<Status> outcomes(missing.size());

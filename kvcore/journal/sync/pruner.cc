@@ -47,7 +47,10 @@ env::BackgroundJob::Spec Pruner::JobSpec() {
   return {.kind = kPruneJob,
           .pass = [this] { return RunPass(); },
           .signal = shared_.changed,
-          .is_due = [this] { return !NewlySettled().empty() || settlement_.has_unsaved() || !Deletable().empty(); }};
+          .is_due =
+              [this] {
+                return !NewlySettled().empty() || settlement_.has_unsaved() || !Deletable().empty();
+              }};
 }
 
 Task<env::PassResult> Pruner::RunPass() {

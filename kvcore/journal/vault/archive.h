@@ -1,4 +1,5 @@
-// Archive: the parts with which a machine or a recovery reads one vault. Borrows what `parts` names.
+// Archive: the parts with which a machine or a recovery reads one vault. Borrows what `parts`
+// names.
 #pragma once
 
 #include <utility>

@@ -60,7 +60,7 @@ class ChunkUpload {
   Archive* const archive_;
   uint64_t swept_at_ = 0;  // Catalog::setbacks()
 
-  mutable std::mutex mutex_;  // guards the rest
+  mutable std::mutex mutex_;         // guards the rest
   std::optional<Frontier> checked_;  // nullopt: the next upload walks the tree
   std::set<client::ChunkRef> touched_;
 };

@@ -46,7 +46,8 @@ std::vector<std::string> CountingBatches(const Files& files, bool takes_incomple
   std::vector<std::string> readable;
   std::map<env::NodeId, int64_t> complete_until;
   for (const auto& [path, file] : files) {
-    if (!file.has_batch() || !std::ranges::all_of(FilesWithMessagesOf(file.batch()), is_sound)) {
+    if (!file.has_batch() || !is_sound(path) ||
+        !std::ranges::all_of(FilesWithMessagesOf(file.batch()), is_sound)) {
       continue;
     }
     readable.push_back(path);

@@ -91,9 +91,8 @@ Result<DataFile> OpenTail(const std::string& path, uint64_t file_size, ByteView 
     return forged;
   }
   const size_t footer = tail.size() - kFooterBytes;
-  DataFile file{path,
-                Derive(key.secret(), "file", tail.substr(footer + kKeyIdBytes, kFileSaltBytes)),
-                {}};
+  DataFile file{
+      path, Derive(key.secret(), "file", tail.substr(footer + kKeyIdBytes, kFileSaltBytes)), {}};
   const std::optional<Bytes> plain =
       Unseal(file.file_key, file_size - tail.size(), tail.substr(0, footer));
   ByteView rest = plain.has_value() ? ByteView(*plain) : ByteView();

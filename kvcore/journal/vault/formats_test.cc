@@ -33,7 +33,8 @@ class VaultFormats : public ::testing::Test {
   // Returns the only chunk of a file, as a reader would.
   static std::optional<Bytes> ReadBack(const std::string& path, ByteView file, const pb::Key& key) {
     const std::optional<uint64_t> size = TailBytes(file);
-    const ByteView tail = file.substr(file.size() - std::min<uint64_t>(size.value_or(0), file.size()));
+    const ByteView tail =
+        file.substr(file.size() - std::min<uint64_t>(size.value_or(0), file.size()));
     if (!KeyIdOf(path, tail).has_value()) {
       return std::nullopt;
     }
@@ -42,7 +43,8 @@ class VaultFormats : public ::testing::Test {
       return std::nullopt;
     }
     const pb::Item& item = opened->trailer.chunks(0);
-    const Result<Bytes> data = OpenItem(opened->file_key, item, file.substr(item.offset(), item.size()));
+    const Result<Bytes> data =
+        OpenItem(opened->file_key, item, file.substr(item.offset(), item.size()));
     return data.ok() ? std::optional(*data) : std::nullopt;
   }
 

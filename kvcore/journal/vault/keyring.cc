@@ -191,10 +191,10 @@ Task<Status> Keyring::Take(Candidate file) {
   ++version_;
   pb::Keyring next = state_;
   next.add_read(file.path);
-  KVFS_CO_RETURN_IF_ERROR(parts_.notes->Apply(
-      {replication::WriteOf(parts_.notes->KeyOf(Note::kKeysFile, file.path),
-                            unread_.at(file.path).content),
-       parts_.notes->WriteOf(Note::kKeyring, {}, next)}));
+  KVFS_CO_RETURN_IF_ERROR(
+      parts_.notes->Apply({replication::WriteOf(parts_.notes->KeyOf(Note::kKeysFile, file.path),
+                                                unread_.at(file.path).content),
+                           parts_.notes->WriteOf(Note::kKeyring, {}, next)}));
   state_ = std::move(next);
   unread_.erase(file.path);
   co_return Status::Ok();

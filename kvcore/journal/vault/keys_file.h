@@ -27,7 +27,8 @@ struct Founder {
 };
 
 Bytes MakeRoot(ByteView phrase_secret, const Founder& founder, env::Random* random);
-// Fails with kCorruption if the root is damaged, and with kInvalidArgument if it has a later format.
+// Fails with kCorruption if the root is damaged, and with kInvalidArgument if it has a later
+// format.
 Status CheckRoot(ByteView root);
 // Also fails with kInvalidArgument if the phrase is another vault's.
 Result<Founder> OpenRoot(ByteView root, ByteView phrase_secret);

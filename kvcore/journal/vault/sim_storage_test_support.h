@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
-#include <utility>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "kvcore/env/random.h"
@@ -97,8 +97,10 @@ class SimStorage final : public Storage {
       const auto delay = static_cast<int64_t>(place_->random->Next() % place_->max_delay_micros);
       co_await env::SleepFor(place_->scheduler, delay);
     }
-    const bool fails = place_->fail_one_in != 0 && place_->random->Next() % place_->fail_one_in == 0;
-    co_return is_suspended_ || fails ? Status::Unavailable("the connection is broken") : Status::Ok();
+    const bool fails =
+        place_->fail_one_in != 0 && place_->random->Next() % place_->fail_one_in == 0;
+    co_return is_suspended_ || fails ? Status::Unavailable("the connection is broken")
+                                     : Status::Ok();
   }
 
   SimPlace* const place_;

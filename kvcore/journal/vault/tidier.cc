@@ -125,7 +125,8 @@ Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, bool is_eage
     has_unreliable |= !IsReliable(files.at(path));
   }
   // The gain includes the tree that is written anew, and the padding of a few reports.
-  const uint64_t least_gain = (64U << 10) + (is_eager ? tree_bytes : 3 * tree_bytes + all_live / 16);
+  const uint64_t least_gain =
+      (64U << 10) + (is_eager ? tree_bytes : 3 * tree_bytes + all_live / 16);
   if (!is_needed && !is_long && !has_unreliable && gain < least_gain) {
     co_return false;
   }

@@ -20,8 +20,7 @@ constexpr int64_t kLongestRetryMicros = 600 * kSecondMicros;
 
 VisitLoop::VisitLoop(const Host* host, std::unique_ptr<Visitor> visitor,
                      std::function<void()> on_visit)
-    :
-      shared_(host->shared),
+    : shared_(host->shared),
       visitor_(std::move(visitor)),
       on_visit_(std::move(on_visit)),
       tasks_(shared_.scheduler),
@@ -94,9 +93,9 @@ Task<bool> VisitLoop::AwaitTurn() {
     }
     if (HasNews()) {
       const bool is_burst = shared_.Now() - ended_micros_ < kSecondMicros;
-      gather_micros_ =
-          is_burst ? std::clamp(2 * gather_micros_, kFirstBatchMicros, kLongestBatchMicros)
-                   : kFirstBatchMicros;
+      gather_micros_ = is_burst
+                           ? std::clamp(2 * gather_micros_, kFirstBatchMicros, kLongestBatchMicros)
+                           : kFirstBatchMicros;
       (void)co_await urged_.Await(is_urgent, gather_micros_);
       break;
     }

@@ -183,7 +183,8 @@ Task<Status> Visitor::Write(Depth depth) {
                            co_await tidier_.PlanCheckpoint(&contents_, is_eager, &upkeep_));
   Uploader uploader(host_, &archive_, &chunks_, &contents_, is_checkpoint);
   KVFS_CO_ASSIGN_OR_RETURN(incomplete_files_, co_await uploader.Run());
-  if (depth < Depth::kList) {  // the files that replace the retired ones must have been seen just now
+  if (depth <
+      Depth::kList) {  // the files that replace the retired ones must have been seen just now
     co_return Status::Ok();
   }
   contents_ = Summarize(archive_.catalog.files());

@@ -21,7 +21,9 @@ class FiveMachines : public Household {
   explicit FiveMachines(size_t founders = 2, uint64_t seed = 11, const AdjustNode& adjust = {})
       : FiveMachines(std::make_shared<Keys>(founders), founders, seed, adjust) {}
 
-  static Bytes SecretOf(size_t machine) { return Bytes(SecretKey::kBytes, static_cast<char>(machine + 1)); }
+  static Bytes SecretOf(size_t machine) {
+    return Bytes(SecretKey::kBytes, static_cast<char>(machine + 1));
+  }
 
   // `machine` joins by a token of `inviter`.
   void Invite(size_t inviter, size_t machine,
@@ -131,8 +133,8 @@ class FiveMachines : public Household {
     return [keys, adjust](node::ClusterNodeOptions* options) {
       const size_t self = options->self - 1;
       if (adjust) {
- adjust(options);
- }
+        adjust(options);
+      }
       std::ranges::copy(SecretOf(self), options->journal.vault.secret.data());
       options->access.is_on = true;
       std::ranges::transform(keys->files[self], std::back_inserter(options->access.own), KeyOf);
@@ -147,7 +149,8 @@ class FiveMachines : public Household {
   }
 
   FiveMachines(std::shared_ptr<Keys> keys, size_t founders, uint64_t seed, const AdjustNode& adjust)
-      : Household(WithKeys(keys, adjust), {.seed = seed, .machines = kMachines, .voters = founders}),
+      : Household(WithKeys(keys, adjust),
+                  {.seed = seed, .machines = kMachines, .voters = founders}),
         keys_(std::move(keys)) {
     for (size_t machine = founders; machine < kMachines; ++machine) {
       SwitchOff(machine);

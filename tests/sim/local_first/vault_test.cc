@@ -25,7 +25,8 @@ class Vault : protected WithPlace, public FiveMachines {
       : FiveMachines(3, seed, [held = &place](node::ClusterNodeOptions* options) {
           options->journal.vault.pack_bytes = 512U << 10;
           options->journal.vault.open = [held](const std::string& /*place*/) {
-            return Result<std::unique_ptr<vault::Storage>>(std::make_unique<vault::SimStorage>(held));
+            return Result<std::unique_ptr<vault::Storage>>(
+                std::make_unique<vault::SimStorage>(held));
           };
         }) {
     place.scheduler = &nodes_.world().scheduler();
@@ -81,13 +82,15 @@ class Vault : protected WithPlace, public FiveMachines {
     copy.fail_one_in = 0;
     copy.max_delay_micros = 1;
     vault::SimStorage storage(&copy);
-    MemoryLocalStore store;
+    testing::MemoryLocalStore store;
     const fs::FilesystemRules rules;
     const auto membership = [&](const vault::Founder& founder) {
       return node::RecoveryMembership(founder.node, founder.key, distrusted);
     };
-    const auto recovery = nodes_.Run(vault::Recovery::Open(
-        {&storage, &store, &rules, membership, nodes_.client_env(0).clock, place.scheduler}, phrase_));
+    const auto recovery = nodes_.Run(
+        vault::Recovery::Open({&storage, &store, &rules, membership,
+                               nodes_.world().machine(kMachines).env().clock, place.scheduler},
+                              phrase_));
     const auto state = recovery.ok() ? nodes_.Run((*recovery)->Rebuild()) : recovery.status();
     const auto verdict =
         state.ok() ? nodes_.Run((*recovery)->ReadContent([](uint64_t) {})) : state.status();
@@ -198,7 +201,8 @@ TEST_F(Vault, RepairsAnyFileThatIsAlteredOrGone) {
   Write(kA, "large", RandomBytes(700'000));
   SyncAll();
   for (int step = 0; step < 16; ++step) {
-    auto file = std::next(place.files.begin(), static_cast<int>(place.random->Next() % place.files.size()));
+    auto file =
+        std::next(place.files.begin(), static_cast<int>(place.random->Next() % place.files.size()));
     SCOPED_TRACE(file->first);
     if (step % 2 == 0) {
       place.files.erase(file);
@@ -261,11 +265,11 @@ TEST_F(Vault, GivesARemovedMachineNoKeyOfALaterFile) {
     }
   }
   EXPECT_THAT(known, ::testing::Not(IsEmpty()));
-  // The removed machine may have written once more before it heard of it.
   size_t sealed_bytes = 0;
   for (const auto& [path, file] : place.files) {
     if (!earlier.contains(path) && !path.starts_with("keys")) {
-      const auto id = vault::KeyIdOf(path, ByteView(file).substr(file.size() - *vault::TailBytes(file)));
+      const auto id =
+          vault::KeyIdOf(path, ByteView(file).substr(file.size() - *vault::TailBytes(file)));
       EXPECT_FALSE(known.contains(*id)) << path;
       sealed_bytes += file.size();
     }
@@ -293,7 +297,7 @@ TEST_F(Vault, StopsWhenTwoMachinesHaveRemovedEachOther) {
 
 TEST_F(Vault, StaysNearTheSizeOfTheLiveData) {
   WriteDocuments();
-  const size_t days = std::getenv("KVFS_LONG") != nullptr ? 365 : 16;
+  const size_t days = test::IsLongRun() ? 365 : 16;
   for (size_t day = 0; day < days; ++day) {
     for (const size_t machine : {kA, kB}) {
       EXPECT_EQ(Sync(machine), "");
@@ -356,7 +360,7 @@ TEST_P(VaultModel, RecoveryHasEveryConfirmedChangeAfterEachStep) {
   ExpectRecovery();
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, VaultModel, ::testing::ValuesIn(SEEDS_CALL));
+INSTANTIATE_TEST_SUITE_P(Seeds, VaultModel, test::SeedParameters(3));
 
 }  // namespace
 }  // namespace kvfs::sim

@@ -164,7 +164,8 @@ class OfflineTreeClient final : public client::ForwardingClient {
 // The same for a store whose chunks lie elsewhere.
 class ChunklessClient final : public client::ForwardingClient {
  public:
-  ChunklessClient(std::unique_ptr<client::Client> base, std::function<Task<Result<Bytes>>(Bytes)> read)
+  ChunklessClient(std::unique_ptr<client::Client> base,
+                  std::function<Task<Result<Bytes>>(Bytes)> read)
       : ForwardingClient(base.get()), owned_(std::move(base)), read_(std::move(read)) {}
 
   Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override {

@@ -28,12 +28,9 @@ nlohmann::json JournalJson(const admin::JournalStatus& journal) {
   for (const admin::JournalPeer& peer : journal.peers()) {
     peers.push_back(PeerJson(peer));
   }
-  return {{"mode", journal.mode()},
-          {"unmerged_changes", journal.unmerged_changes()},
-          {"is_paused", journal.is_paused()},
-          {"peers", peers},
-          {"vaults", VaultsJson(journal)},
-          {"stuck_jobs", JobsJson(journal.stuck_jobs())}};
+  return {{"mode", journal.mode()},           {"unmerged_changes", journal.unmerged_changes()},
+          {"is_paused", journal.is_paused()}, {"peers", peers},
+          {"vaults", VaultsJson(journal)},    {"stuck_jobs", JobsJson(journal.stuck_jobs())}};
 }
 
 std::string PeerLagText(const admin::JournalPeer& peer) {
@@ -72,7 +69,8 @@ std::string JournalText(const admin::JournalStatus& journal) {
   for (const admin::JournalPeer& peer : journal.peers()) {
     text += "  " + PeerLagText(peer) + "\n";
   }
-  return text + "  " + Plural(journal.unmerged_changes(), "change") + " not merged yet\n" + VaultsText(journal);
+  return text + "  " + Plural(journal.unmerged_changes(), "change") + " not merged yet\n" +
+         VaultsText(journal);
 }
 
 }  // namespace kvfs::tools

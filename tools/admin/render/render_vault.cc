@@ -58,8 +58,8 @@ std::string VaultsText(const admin::JournalStatus& journal) {
     text += Printable("vault " + vault.place() + ": " + VaultSummary(vault, journal.is_paused()));
     text += "\n";
     for (const admin::VaultStatus::Machine& machine : vault.machines()) {
-      const bool is_peer = std::ranges::contains(journal.peers(), machine.node_id(),
-                                                 &admin::JournalPeer::node_id);
+      const bool is_peer =
+          std::ranges::contains(journal.peers(), machine.node_id(), &admin::JournalPeer::node_id);
       if (is_peer) {
         text += "  " + Printable(VaultMachineName(machine)) + ": " +
                 VisitText(machine.last_visit_millis()) +

@@ -50,7 +50,7 @@ struct SyncOutcome {
   int64_t flushed_millis = 0;
   std::optional<std::set<uint64_t>> thin_members;  // if this machine has to fetch its content
   std::set<uint64_t> done{};                       // the peers that have the changes
-  std::set<uint64_t> by_vault{};  // those that use a vault which has them
+  std::set<uint64_t> by_vault{};                   // those that use a vault which has them
 
   // A thin machine knows which versions to fetch only after a full one has reported.
   bool LacksNews() const {
@@ -75,7 +75,8 @@ struct SyncOutcome {
     }
   }
   bool IsBehind(const admin::JournalPeer& peer) const {
-    return !done.contains(peer.node_id()) && (peer.is_reachable() || !by_vault.contains(peer.node_id()));
+    return !done.contains(peer.node_id()) &&
+           (peer.is_reachable() || !by_vault.contains(peer.node_id()));
   }
 };
 
@@ -93,10 +94,13 @@ bool CanReceive(const admin::JournalPeer& peer) {
 // Gives up on a peer once it has been unreachable, or unable to store changes, for `patience`.
 Result<SyncOutcome> AwaitPeers(const std::string& data_directory, double timeout_seconds,
                                std::chrono::seconds patience,
-                               std::optional<std::set<uint64_t>> thin_members = {}, std::set<uint64_t> by_vault = {}) {
+                               std::optional<std::set<uint64_t>> thin_members = {},
+                               std::set<uint64_t> by_vault = {}) {
   using std::chrono::steady_clock;
   const auto began = steady_clock::now();
-  SyncOutcome outcome{.began_millis = WallMillis(), .thin_members = std::move(thin_members), .by_vault = std::move(by_vault)};
+  SyncOutcome outcome{.began_millis = WallMillis(),
+                      .thin_members = std::move(thin_members),
+                      .by_vault = std::move(by_vault)};
   KVFS_ASSIGN_OR_RETURN(outcome.journal, AskForJournal(data_directory, /*flush=*/true));
   outcome.flushed_millis = WallMillis();
   ProgressLine line;
@@ -154,9 +158,11 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
     return flags.timeout_seconds > 0 ? std::max(flags.timeout_seconds - took.count(), 0.1) : 0;
   };
-  KVFS_ASSIGN_OR_RETURN(const VaultVisits vaults, VisitVaults(data_directory, flags.timeout_seconds));
-  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome, AwaitPeers(data_directory, std::min(left(), flags.timeout_seconds),
-                                                              kReconnectTime, thin_members, vaults.served));
+  KVFS_ASSIGN_OR_RETURN(const VaultVisits vaults,
+                        VisitVaults(data_directory, flags.timeout_seconds));
+  KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome,
+                        AwaitPeers(data_directory, std::min(left(), flags.timeout_seconds),
+                                   kReconnectTime, thin_members, vaults.served));
   KVFS_ASSIGN_OR_RETURN(const admin::CacheStatus cache, AwaitPins(data_directory, left()));
   const bool has_pins = cache.fetch_error().empty() ||
                         (cache.missing_bytes() == 0 && cache.passes() >= cache.awaited_pass());
@@ -176,9 +182,12 @@ Result<int> SyncCommand(const SyncFlags& flags) {
       return peer.is_reachable() && !CanReceive(peer);
     });
     PrintText(VaultsText(vaults.journal));
-    const bool relies_on_vault = std::ranges::any_of(outcome.journal.peers(), [&](const auto& peer) { return !outcome.done.contains(peer.node_id()); });
-    PrintLine(is_everywhere && relies_on_vault ? "All machines have the changes of this one, or get them from a vault."
- : is_everywhere ? "All machines have the changes of this one."
+    const bool relies_on_vault = std::ranges::any_of(
+        outcome.journal.peers(),
+        [&](const auto& peer) { return !outcome.done.contains(peer.node_id()); });
+    PrintLine(is_everywhere && relies_on_vault
+                  ? "All machines have the changes of this one, or get them from a vault."
+              : is_everywhere               ? "All machines have the changes of this one."
               : outcome.journal.is_paused() ? "Sync is paused; run `kvfs resume`."
               : is_stuck ? "Some machines lack changes, and cannot store them."
                          : "Some machines lack changes; they get them when they reach a machine "
@@ -211,7 +220,9 @@ std::string DescribeUnsentChanges(const std::string& data_directory) {
   }
   const auto before = AskForJournal(data_directory, /*flush=*/true);
   const auto is_behind = [](const admin::VaultStatus& vault) { return vault.behind_changes() > 0; };
-  const Result<VaultVisits> vaults = before.ok() && std::ranges::any_of(before->vaults(), is_behind) ? VisitVaults(data_directory, kUmountVaultSeconds) : VaultVisits();
+  const Result<VaultVisits> vaults = before.ok() && std::ranges::any_of(before->vaults(), is_behind)
+                                         ? VisitVaults(data_directory, kUmountVaultSeconds)
+                                         : VaultVisits();
   const auto outcome = AwaitPeers(data_directory, kUmountSyncSeconds, {});
   if (!outcome.ok()) {
     return "";
@@ -224,13 +235,17 @@ std::string DescribeUnsentChanges(const std::string& data_directory) {
   }
   for (const admin::VaultStatus& vault : outcome->journal.vaults()) {
     only_here = std::min(only_here, vault.has_tree() ? vault.behind_changes() : UINT64_MAX);
-    lines += is_behind(vault) ? "\n  vault " + vault.place() + ": " + VaultSummary(vault, outcome->journal.is_paused()) : "";
+    lines += is_behind(vault) ? "\n  vault " + vault.place() + ": " +
+                                    VaultSummary(vault, outcome->journal.is_paused())
+                              : "";
   }
   if (lines.empty() || !vaults.ok()) {
     return "";
   }
   if (!outcome->journal.vaults().empty()) {
-    return (only_here > 0 ? "some changes have not left this machine; mount again to send them" : "the changes have left this machine, but have not arrived everywhere") + lines;
+    return (only_here > 0 ? "some changes have not left this machine; mount again to send them"
+                          : "the changes have left this machine, but have not arrived everywhere") +
+           lines;
   }
   return (only_here > 0 ? Plural(only_here, "change has", "changes have") +
                               " not left this machine; mount again when another one is reachable"
