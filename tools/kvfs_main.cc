@@ -23,6 +23,7 @@
 #include "tools/kvfs_help.h"
 #include "tools/kvfs_machine_commands.h"
 #include "tools/kvfs_upkeep_commands.h"
+#include "tools/kvfs_vault_commands.h"
 #include "tools/mount/adopt_command.h"
 #include "tools/mount_daemon/pause.h"
 #include "tools/mount/enable_command.h"
@@ -693,6 +694,9 @@ int Main(int argc, char** argv) {
   TokensFlags tokens;
   actions[AddTokensCommand(&app, &tokens)] = [&] { return ExitCodeOf(TokensCommand(tokens)); };
   MachineCommands machine_commands(&app);
+  VaultFlags vault;
+  RecoverFlags recover;
+  AddVaultCommands(&app, &vault, &recover, &actions);
   AdminFlags status;
   bool watch = false;
   std::string reason;

@@ -74,6 +74,7 @@ class AccessKeeper final : public Rpc::Inspector {
   journal::Roster roster() const;
   // As in the roster, but true already before the bus lets the node's key in.
   bool IsReadOnly(env::NodeId node) const;
+  AccessList list() const;
   // Has an entry for each node with a key; the name may be empty.
   std::map<env::NodeId, std::string> NodeNames() const;
   // Durable here, in force, and told to the others when it is done: those that did not answer, who
@@ -115,7 +116,6 @@ class AccessKeeper final : public Rpc::Inspector {
   AccessKeeper(AccessOptions options, Parts parts);
   Task<Result<std::vector<env::NodeId>>> Change(const std::function<Status(AccessList*)>& change);
   Task<Status> ChangeHere(const std::function<Status(AccessList*)>& change);
-  AccessList list() const;
   // Decodes the keys that `from` has sent, and leaves out what it has no right to say.
   Result<ToldGrants> DecodeFrom(env::NodeId from, ByteView bytes) const;
   // Stores what is new, and returns whether there was any. Nothing that is stored later outlasts it

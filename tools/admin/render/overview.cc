@@ -11,6 +11,7 @@
 #include "tools/admin/render/render_crashes.h"
 #include "tools/admin/render/render_history.h"
 #include "tools/admin/render/render_journal.h"
+#include "tools/admin/render/render_vault.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/cli/table.h"
@@ -302,6 +303,7 @@ Overview OverviewOf(const admin::StatusResponse& status, int64_t now_millis) {
       RewordForPerson(status, &problem);
     }
   }
+  overview.journal = status.journal();
   overview.local_files = filesystem.local().files();
   overview.has_more_local_files = filesystem.local().has_more_files();
   AddLocalProblems(filesystem.local(), &overview);
@@ -375,6 +377,7 @@ std::string ToText(const Overview& overview) {
               TransferText(machine.peer.transfer(), overview.mountpoint) + "\n";
     }
   }
+  text += VaultsText(overview.journal);
   text += overview.cache.has_value() ? CacheText(*overview.cache) : "";
   if (overview.history.has_value()) {
     text += "History: " + HistoryText(*overview.history) + "\n";
@@ -420,6 +423,7 @@ nlohmann::json ToJson(const Overview& overview) {
            {"available_bytes", overview.used_bytes ? json(overview.available_bytes) : json()},
            {"history", overview.history ? HistoryJson(*overview.history) : json()},
            {"cache", overview.cache ? CacheJson(*overview.cache) : json()},
+           {"vaults", VaultsJson(overview.journal)},
            {"local_files", overview.local_files},
            {"has_more_local_files", overview.has_more_local_files},
            {"crashes", CrashesJson(overview.crashes)},
