@@ -62,7 +62,8 @@ class KeeperMembership final : public vault::Membership {
   }
 
   Task<Status> Merge(vault::pb::Roster roster) override {
-    co_return (co_await access_->Handle(roster.shared())).status();
+    // The keyring has checked who wrote the roster.
+    co_return (co_await access_->Handle(/*from=*/0, roster.shared())).status();
   }
 
  private:
