@@ -229,8 +229,8 @@ class VfsImpl final : public Vfs {
   // them is refused. Not for the handler of a request.
   Task<Errno> WriteBackPages();
 
-  // Numbers for new files are had from a majority only: some are, before the network breaks.
   bool is_read_only_member() const;
+  // Numbers for new files are had from a majority only: some are, before the network breaks.
   Task<void> TakeNumbers();
   // The periodic job: the work index, and access times.
   env::BackgroundJob::Spec WorkSpec();

@@ -35,8 +35,11 @@ class ReadOnly(test_joining.Household):
         self.assert_syncs(1, 2)
         for machine in (1, 2):
             nodes = json.loads(self.kvfs(machine, "machines", self.path(machine), "--json").stdout)["nodes"]
-            self.assertEqual({node["name"]: node["read_only"] for node in nodes},
+            self.assertEqual({node["name"]: node["is_read_only_member"] for node in nodes},
                              {"desktop": False, "laptop": True})
+            self.assertFalse(any(node.get("read_only") for node in nodes), "that key means a store error")
+            self.assertRegex(self.kvfs(machine, "machines", self.path(machine)).stdout,
+                             r"laptop .*\(read-only\)")
             self.assertIn("(read-only)", self.kvfs(machine, "status", self.path(machine)).stdout)
         self.assertIn("up to date (read-only)", self.kvfs(1, "sync", self.path(1)).stdout)
         self.assertIn("nothing to send", self.kvfs(2, "sync", self.path(2)).stdout)
@@ -71,7 +74,7 @@ class ReadOnly(test_joining.Household):
         self.remove(1, "--undo", "laptop")
         self.assert_syncs(1, 2, 60)
         self.join(3, self.invite())
-        wait_for("the mark", lambda: self.nodes(3).get("laptop", {}).get("read_only"))
+        wait_for("the mark", lambda: self.nodes(3).get("laptop", {}).get("is_read_only_member"))
         self.lose(1)
         self.assert_syncs(3, 2, 60)
 

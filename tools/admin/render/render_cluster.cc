@@ -201,7 +201,7 @@ json NodeJson(const admin::NodeStatus& node) {
       {"incarnation", node.incarnation()},
       {"confirmers", std::vector<uint64_t>(node.confirmers().begin(), node.confirmers().end())},
       {"version", node.version()},
-      {"read_only", node.read_only() || node.is_read_only_member()},
+      {"is_read_only_member", node.is_read_only_member()},
       {"answers", node.answers()}};
   if (node.answers()) {
     out.update({{"uptime_millis", node.uptime_millis()},
@@ -211,6 +211,7 @@ json NodeJson(const admin::NodeStatus& node) {
                 {"pending_hints", node.pending_hints()},
                 {"unmerged_keys", node.unmerged_keys()},
                 {"unmerged_is_more", node.unmerged_is_more()},
+                {"read_only", node.read_only()},
                 {"read_only_reason", node.read_only_reason()},
                 {"suspect_partitions", node.suspect_partitions()},
                 {"missing_chunks", node.missing_chunks()},
