@@ -33,16 +33,19 @@ class SeveralFolders(Folders):
         self.run_on(machine, "kvfs", "invite", *words, folder)
         return folder
 
-    def share(self, name, identity, called):
+    def share(self, name, identity, called, *words):
         """Returns a new folder of the user, whose other member is off."""
         folder = self.found(name)
-        joined = self.base / f"{name}-there"
+        self.admit(folder, identity, called, *words)
+        return folder
+
+    def admit(self, folder, identity, called, *words):
+        joined = self.base / f"{folder.name}-{called}"
         self.machine_id.write_text(identity)
         self.run_on(2, "kvfs", "join", f"--name={called}", "--data", f"{joined}.data",
-                    self.run_on(1, "kvfs", "invite", folder).split()[-1], joined)
+                    self.run_on(1, "kvfs", "invite", *words, folder).split()[-1], joined)
         self.switch_off(joined)
         self.machine_id.write_text(OWN)
-        return folder
 
     def switch_off(self, folder):
         eventually(lambda: self.run_on(2, "kvfs", "sync", folder))
@@ -103,6 +106,17 @@ class SeveralFolders(Folders):
         said = self.run_on(1, "kvfs", "remove", "--force", "--all", "laptop", first)
         self.assertRegex(said, f"{second} has .* may be another machine.*kvfs remove --force clone {second}")
         self.assertTrue(self.has(second, "clone"))
+
+    def test_identity_of_a_read_only_member_neither_removes_nor_shields_a_writer(self):
+        first = self.share("first", LAPTOP, "guest", "--read-only")
+        second = self.share("second", LAPTOP, "laptop")
+        third = self.share("third", LAPTOP, "backup", "--read-only")
+        self.run_on(1, "kvfs", "remove", "--force", "--all", "guest", first)
+        self.assertEqual([self.has(second, "laptop"), self.has(third, "backup")], [True, False])
+        self.run_on(1, "kvfs", "remove", "--undo", "guest", first)
+        self.admit(first, LAPTOP, "thinkpad")
+        self.run_on(1, "kvfs", "remove", "--force", "--all", "thinkpad", first)
+        self.assertFalse(self.has(second, "laptop"))
 
     def test_bare_commands_print_one_object_for_all_folders(self):
         folders = [str(self.found(name)) for name in ("first", "second")]

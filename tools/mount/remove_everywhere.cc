@@ -48,8 +48,13 @@ std::optional<admin::Key> KeyCalled(const Keys& keys, const std::string& word) {
 }
 
 // An identity that two members of one folder have may be that of a disk image, and proves nothing.
-bool IsTelling(uint64_t machine, const admin::KeysResponse& keys) {
-  return machine != 0 && std::ranges::count(keys.keys(), machine, &admin::Key::machine) <= 1;
+// A read-only member can claim any identity, so it casts no doubt on that of a writer.
+bool IsTelling(const admin::Key& member, const admin::KeysResponse& keys) {
+  const auto casts_doubt = [&member](const admin::Key& other) {
+    return other.node_id() != member.node_id() && other.machine() == member.machine() &&
+           (member.read_only() || !other.read_only());
+  };
+  return member.machine() != 0 && std::ranges::none_of(keys.keys(), casts_doubt);
 }
 
 // `is_telling`: the identity of `lost` is so in the folder from which it was removed.
@@ -62,11 +67,13 @@ void AddSightings(const std::string& folder, const FolderKeys& members, const ad
     const bool has_identity = lost.machine() != 0 && key.machine() == lost.machine();
     // Another identity is no proof either: a new host name reaches each folder at its next mount.
     const bool has_name = !lost.name().empty() && key.name() == lost.name();
+    // Otherwise a read-only member could have a writer removed, by claiming its identity.
+    const bool is_credible = !lost.read_only() || key.read_only();
     if (has_identity || has_name) {
       sightings->push_back(
           {.folder = folder,
            .key = key,
-           .is_same = has_identity && is_telling && IsTelling(key.machine(), members.keys)});
+           .is_same = has_identity && is_credible && is_telling && IsTelling(key, members.keys)});
     }
   }
 }
@@ -211,10 +218,7 @@ Result<int> RemoveEverywhere(const AdminFlags& flags, const RemoveFlags& remove,
   }
   OtherFolders others(flags.json, remove.force, all);
   if (lost.has_value()) {
-    const auto sharers = std::ranges::count_if(keys.keys(), [&lost](const admin::Key& key) {
-      return key.machine() == lost->machine() && key.node_id() != lost->node_id();
-    });
-    others.Visit(*lost, /*is_telling=*/sharers == 0, store);
+    others.Visit(*lost, IsTelling(*lost, keys), store);
   }
   if (flags.json) {
     report["other_folders"] = others.report();
