@@ -391,7 +391,9 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
                                                  replication::Realm realm) {
   TreeCommitReply reply;
   TreeService* const served = reply.mutable_served();
-  if (request.op().session() == 0) {
+  // Operation 0 only ends a session. It is not recorded, so a repeated one could be applied twice.
+  const bool ends_session = request.op().sequence() == 0;
+  if (request.op().session() == 0 || (ends_session && !request.txns().empty())) {
     co_return Status::InvalidArgument("invalid message from a peer: operation without an id");
   }
   KVFS_CO_ASSIGN_OR_RETURN(LocalFirstClient* const client,
@@ -412,7 +414,7 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
     }
   }
   // A lock's own precondition keeps it from being changed twice.
-  const bool is_recorded = !is_lock && (txns > 0 || request.op().sequence() == 0);
+  const bool is_recorded = !is_lock && (txns > 0 || ends_session);
   if (is_recorded) {
     KVFS_CO_ASSIGN_OR_RETURN(commit.txns.emplace_back(), RecordOperation(client, request));
   }
@@ -422,7 +424,7 @@ Task<Result<TreeCommitReply>> TreeServer::Commit(TreeCommitRequest request,
       served->is_degraded() ? Committer::Order::kExactIfStrong : Committer::Order::kExact);
   // A repeated request may have failed only because it has succeeded before, on this or another
   // member.
-  if (result.status.code() == Code::kConflict && is_recorded) {
+  if (result.status.code() == Code::kConflict && is_recorded && !ends_session) {
     const client::Txn& recording = commit.txns.back();
     KVFS_CO_ASSIGN_OR_RETURN(const auto earlier,
                              client->ReadItems({{recording.pk, recording.writes.back().ck}}));
