@@ -139,6 +139,13 @@ bool TreeServer::Serves(Method method) {
   return method == Method::kTreeRead || method == Method::kTreeCommit;
 }
 
+bool TreeServer::ChangesHistory(const Bytes& body) const {
+  const replication::TreeHistory* const history = shared_.journal->history();
+  TreeReadRequest request;
+  return history != nullptr && request.ParseFromString(body) && request.has_history() &&
+         history->IsChange(request.history());
+}
+
 int64_t TreeServer::Deadline() const { return shared_.Now() + kServeMicros; }
 
 Task<Result<Bytes>> TreeServer::Handle(Method method, Bytes body, replication::Realm realm,

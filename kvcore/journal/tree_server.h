@@ -25,6 +25,8 @@ class TreeServer {
         open_lock_(shared_.scheduler) {}
 
   static bool Serves(replication::Method method);
+  // Returns whether the body of a kTreeRead asks to change this node's history.
+  bool ChangesHistory(const Bytes& body) const;
   // `realm` is what the sender is restricted to. It gets no history from before `joined_millis`.
   Task<Result<Bytes>> Handle(replication::Method method, Bytes body, replication::Realm realm,
                              int64_t joined_millis);

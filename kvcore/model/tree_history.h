@@ -65,6 +65,8 @@ class TreeHistory {
 
   // Answers Client::AskHistory(). It gives nothing that had gone by `joined_wall_micros`.
   virtual Task<Result<Bytes>> Serve(Bytes request, int64_t joined_wall_micros) = 0;
+  // Returns whether Serve() may drop, take or protect an earlier state for this request.
+  virtual bool IsChange(ByteView request) const = 0;
 };
 
 }  // namespace kvfs::replication

@@ -177,7 +177,9 @@ class ClusterNode {
   // Whose keys are let in; null where there are none. Once it is started.
   AccessKeeper* access() { return access_.get(); }
   // Whether the node was invited with --read-only. Once it is started.
-  bool IsReadOnly(env::NodeId node) const { return access_ != nullptr && access_->IsReadOnly(node); }
+  bool IsReadOnly(env::NodeId node) const {
+    return access_ != nullptr && access_->IsReadOnly(node);
+  }
   // As AccessKeeper::NodeNames; empty without keys.
   std::map<env::NodeId, std::string> NodeNames() const {
     return access_ == nullptr ? std::map<env::NodeId, std::string>() : access_->NodeNames();

@@ -88,7 +88,11 @@ Task<Result<Bytes>> RequestRouter::Meter(env::NodeId from, Method method, Bytes 
 Task<Result<Bytes>> RequestRouter::Dispatch(env::NodeId from, Method method, Bytes body) {
   replication::Realm realm;
   if (services_.access != nullptr) {
-    const auto allowed = services_.access->Check(from, method, body);
+    // History is changed through a read, but that takes the rights of a commit.
+    const bool changes_history =
+        method == Method::kTreeRead && services_.tree->ChangesHistory(body);
+    const auto allowed =
+        services_.access->Check(from, changes_history ? Method::kTreeCommit : method, body);
     if (!allowed.ok()) {
       return Ready(allowed.status());
     }

@@ -181,4 +181,24 @@ Task<Result<Bytes>> MomentStore::Serve(Bytes request, int64_t joined_wall_micros
   co_return reply.SerializeAsString();
 }
 
+bool MomentStore::IsChange(ByteView request) const {
+  using Request = pb::MomentRequest;
+  Request parsed;
+  if (!parsed.ParseFromString(Bytes(request))) {
+    return true;
+  }
+  switch (parsed.request_case()) {
+    case Request::REQUEST_NOT_SET:
+    case Request::kRead:
+    case Request::kList:
+    case Request::kChanges:
+    case Request::kLargest:
+      return false;
+    case Request::kChoose:
+      return parsed.choose().protects();
+    default:  // also a request that is added later
+      return true;
+  }
+}
+
 }  // namespace kvfs::fs::moments

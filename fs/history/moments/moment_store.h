@@ -19,6 +19,7 @@ class MomentStore final : public replication::TreeHistory {
   Status Reset() override;
   void NoteFullDisk() override { collector_.NoteFullDisk(); }
   Task<Result<Bytes>> Serve(Bytes request, int64_t joined_wall_micros) override;
+  bool IsChange(ByteView request) const override;
 
  private:
   // `joined` is as in Serve().
