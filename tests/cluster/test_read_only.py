@@ -78,6 +78,22 @@ class ReadOnly(test_joining.Household):
         self.lose(1)
         self.assert_syncs(3, 2, 60)
 
+    def test_shows_a_conflict_and_leaves_it_to_the_others(self):
+        self.join(2, self.token)
+        self.join(3, self.invite())
+        self.kvfs(3, "pause", self.path(3))
+        for machine in (1, 3):
+            write(self.path(machine, "plan"), f"of machine {machine}\n")
+        self.kvfs(3, "resume", self.path(3))
+        wait_for("the conflict", lambda: "plan" in self.kvfs(2, "conflicts", self.path(2)).stdout)
+        self.assertIn("plan", self.kvfs(2, "resolve", self.path(2), code=2).stdout)
+        self.assertIn("dry run", self.kvfs(2, "undo", "--dry-run", self.path(2), code=None).stdout)
+        self.assertIn("history", self.kvfs(2, "space", self.path(2)).stdout)
+        for words in (["undo"], ["resolve", "--keep-both"], ["resolve", "--newest"], ["resolve", "--merge"]):
+            self.assertIn("is read-only on this machine", self.kvfs(2, *words, self.path(2), code=1).stderr)
+        self.kvfs(1, "resolve", "--newest", self.path(1))
+        wait_for("the choice", lambda: sorted(os.listdir(self.path(2))) == ["large", "plan"])
+
     def test_its_key_serves_no_other_program(self):
         self.join(2, self.token)
         keys = ["--key", os.path.join(self.data(2), "machine.key"),

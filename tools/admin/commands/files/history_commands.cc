@@ -9,6 +9,7 @@
 #include "kvcore/base/plural.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/long_request.h"
+#include "tools/admin/connect/writable.h"
 #include "tools/admin/render/print.h"
 #include "tools/admin/render/render_changes.h"
 #include "tools/admin/render/render_history.h"
@@ -223,6 +224,9 @@ Result<int> RewindCommand(const HistoryFlags& flags) {
 
 Result<int> UndoCommand(const HistoryFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, false));
+  if (!flags.dry_run) {
+    KVFS_RETURN_IF_ERROR(CheckMountIsWritable(place.mountpoint));
+  }
   KVFS_ASSIGN_OR_RETURN(auto request, RequestFor(HistoryRequest::UNDO, flags, place));
   if (flags.id.has_value()) {
     KVFS_ASSIGN_OR_RETURN(*request.mutable_history()->mutable_group(), ParseGroupId(*flags.id));

@@ -16,6 +16,7 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/mount_queries.h"
+#include "tools/admin/connect/writable.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/confirm.h"
 #include "tools/common/os/process.h"
@@ -299,6 +300,10 @@ Result<int> ResolveCommand(const ResolveFlags& flags) {
   }
   if (flags.merge.prints) {
     return MergeCommand({}, place.path, flags.merge);
+  }
+  const bool only_lists = flags.choice == ResolveChoice::kNone && (flags.json || !CanAsk());
+  if (!only_lists && !flags.dry_run) {
+    KVFS_RETURN_IF_ERROR(CheckMountIsWritable(place.mountpoint));
   }
   KVFS_ASSIGN_OR_RETURN(const admin::ConflictsResponse all, OpenConflictsAt(place));
   std::vector<ConflictItem> items = ItemsOnMount(all, place.mountpoint);
