@@ -75,6 +75,27 @@ TEST_F(ReadOnlyMember, HasNoVoteAndCountsAsNoCopy) {
   Lock(Open(kA, "kept"));
 }
 
+TEST_F(ReadOnlyMember, ReadsAStrongDirectory) {
+  MakeStrong(kA, "strong");
+  Write(kB, "strong/file", "s");
+  EXPECT_TRUE(Shows(kC, "strong/file", "s"));
+  EXPECT_THAT(Names(kC, "strong"), ElementsAre("file"));
+}
+
+TEST_F(ReadOnlyMember, FollowsAsWritersComeAndGo) {
+  Invite(kA, kD);
+  ASSERT_TRUE(VotersBecome(kA, {kA, kB, kD}));
+  RunOnly({kA, kD});
+  LockOut(kA, kB);
+  ASSERT_TRUE(VotersBecome(kA, {kA, kD}));
+  RunOnly({kC, kA});
+  RunOnly({kC, kD});
+  Write(kD, "new", Chunks("c"));
+  EXPECT_TRUE(Shows(kC, "new", Chunks("c")));
+  EXPECT_TRUE(nodes_.node(kD)->IsReadOnly(kReader));
+  EXPECT_THAT(StuckJobs(kC), IsEmpty());
+}
+
 TEST_F(ReadOnlyMember, ChangesNoFileWhenItWrites) {
   LetReaderTakeItselfForAWriter();
   ASSERT_EQ(Try(kC, &SimFiles::WriteAt, "kept", uint64_t{0}, Bytes("REPLACED")), 0);
