@@ -63,6 +63,8 @@ class ReadOnly(test_joining.Household):
 
     def test_mark_outlasts_a_restart_a_rebuild_and_an_undone_removal(self):
         self.join(2, self.token)
+        peers = os.path.join(self.data(2), "kvfs.peers")
+        wait_for("the list of peers for the rebuild", lambda: "=" in (content(peers) or ""))
         self.lose(2)
         self.kvfs(2, "mount", "-o", "rw", self.path(2))
         self.assert_read_only(2)
