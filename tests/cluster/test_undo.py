@@ -75,6 +75,27 @@ class Undo(unittest.TestCase):
         self.assertIn(f"2 changes by {group['machine']}", self.on(1, "kvfs undo"))
         self.assertEqual(self.on(1, SHOW), "./d/f:1\n")
 
+    def test_offline_work_is_undone_only_back_to_its_last_pause(self):
+        self.given("echo 0 > note")
+        with self.machines.apart():
+            self.on(2, "echo 1 | tee note early; sleep 2.5; echo 2 | tee note late")
+        self.on(1, "kvfs undo")
+        self.assertEqual(self.on(1, SHOW), "./early:1\n./note:1\n")
+
+    def test_offline_work_whose_earlier_version_never_arrives_stays(self):
+        self.given("true")
+        with self.machines.apart():
+            self.on(2, "seq 99999 > big; echo 1 > early; sleep 2.5; seq 2 88888 > big; echo 2 > late")
+        self.assertIn(f"NOT UNDONE {self.path}/big", self.on(1, "kvfs undo", code=2))
+        self.assertEqual(self.on(1, "ls; tail -n1 big"), "big\nearly\n88888\n")
+
+    def test_long_history_counts_all_and_lists_the_newest(self):
+        self.given("touch $(seq 50)")
+        self.on(1, "for i in $(seq 50); do rm $i; done")
+        listing = json.loads(self.on(1, "kvfs history --json --limit 3"))
+        self.assertEqual(listing["count"], 50)
+        self.assertEqual([one["path"] for one in listing["versions"]], [f"{self.path}/{i}" for i in (48, 49, 50)])
+
     def test_terminal_is_asked_and_saves_made_meanwhile_stay(self):
         self.given("echo 0 | tee a b")
         self.on(1, "echo 1 | tee a b")

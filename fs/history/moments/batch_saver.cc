@@ -60,8 +60,13 @@ Cause::Cause CauseBetween(const pb::Inode& before, const std::optional<pb::Inode
 
 BatchSaver::BatchSaver(const Rows* rows, ChangedItems* changed,
                        const replication::TreeChange* change, const Writes* batch, int64_t at,
-                       int64_t wall_at)
-    : rows_(rows), changed_(changed), change_(*change), at_(at), wall_at_(wall_at) {
+                       int64_t wall_at, int64_t resumed_at)
+    : rows_(rows),
+      changed_(changed),
+      change_(*change),
+      at_(at),
+      wall_at_(wall_at),
+      resumed_at_(resumed_at) {
   for (const replication::StoreWrite& write : *batch) {
     const auto [pk, ck] = replication::SplitItemKey(write.key);
     if (const std::optional<Subject> subject = SubjectOfItem(pk, ck)) {
@@ -153,6 +158,7 @@ pb::SavedItem BatchSaver::Saved() const {
   pb::SavedItem saved;
   saved.set_wall_until(wall_at_);
   saved.set_author(change_.author);
+  saved.set_resumed_at(resumed_at_);
   saved.set_cause(Cause::NAMED);
   return saved;
 }
@@ -186,11 +192,38 @@ Result<Cause::Cause> BatchSaver::CauseOf(const Item& item) {
   return item.stored.empty() ? Cause::DELETED : Cause::REPLACED;
 }
 
+// Usually a moment parts such changes. But the states within a run of stashed records have none.
+Status BatchSaver::SaveIfLater(const Bytes& subject, Item* item, int64_t tag) {
+  const auto changed = changed_->find(subject);
+  const bool is_name_or_file =
+      item->subject.is_entry() ||
+      (item->subject.is_record() && item->subject.owner != item->subject.home);
+  if (change_.author == 0 || !is_name_or_file || changed == changed_->end() ||
+      (changed->second.author == change_.author && changed->second.resumed_at == resumed_at_)) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const bool is_visible, IsVisible(item));  // Examine() may have guessed
+  Bytes key = RowKey(subject, tag);
+  KVFS_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(rows_->store()).Read(key));
+  pb::SavedItem saved;
+  if (!is_visible || !stored.has_value()) {
+    return Status::Ok();
+  }
+  if (!saved.ParseFromString(*stored)) {
+    return Status::Ok();  // the row's readers report that, and the change must not fail for it
+  }
+  saved.set_was_absent(changed->second.was_absent);
+  *saved.mutable_later() = Saved();
+  added_[std::move(key)] = saved.SerializeAsString();
+  return Status::Ok();
+}
+
 Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t tag) {
   assert(tag != kPresent && "a row belongs to a moment that was taken");
   const auto [changed, is_first] = changed_->try_emplace(subject);
   changed->second.at = at_;
   changed->second.author = change_.author;
+  changed->second.resumed_at = resumed_at_;
   if (item.subject.is_record() && !changed->second.was_absent) {
     KVFS_ASSIGN_OR_RETURN(const auto after, NewValue(item.stored));
     if (!IfShown(after).has_value()) {  // its chunks are dropped later, but are history from now on
@@ -293,9 +326,10 @@ Status BatchSaver::SaveDrop(const client::ChunkDrop& chunk, int64_t tag) {
 }
 
 Status BatchSaver::Save(int64_t tag) {
-  for (const auto& [subject, item] : items_) {
+  for (auto& [subject, item] : items_) {
     const auto owner = owners_.find(item.subject.owner);
     if (item.is_visible) {
+      KVFS_RETURN_IF_ERROR(SaveIfLater(subject, &item, tag));
       KVFS_RETURN_IF_ERROR(SaveVisible(subject, item, tag));
     } else if (owner != owners_.end() && !owner->second.is_shown()) {
       // A deleted file is taken apart later. Only the moments at which it had a name need that.

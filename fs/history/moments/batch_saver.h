@@ -12,17 +12,18 @@ namespace kvfs::fs::moments {
 // The items that have changed since the latest moment, by subject. Each has a row with its tag, so
 // further changes need neither a read nor a row.
 struct ChangedItem {
-  int64_t at = 0;       // of the last change
-  uint64_t author = 0;  // the same
+  int64_t at = 0;          // of the last change
+  uint64_t author = 0;     // the same
+  int64_t resumed_at = 0;  // the same
   bool was_absent = false;
 };
 using ChangedItems = std::unordered_map<Bytes, ChangedItem>;
 
 class BatchSaver {
  public:
-  // `at` and `wall_at` are the time of the change.
+  // `at` and `wall_at` are the time of the change, and `resumed_at` is as in pb::SavedItem.
   BatchSaver(const Rows* rows, ChangedItems* changed, const replication::TreeChange* change,
-             const Writes* batch, int64_t at, int64_t wall_at);
+             const Writes* batch, int64_t at, int64_t wall_at, int64_t resumed_at);
 
   // Whether the batch replaces a value that no moment has seen although it has rested.
   bool ReplacesRestedValue() const;
@@ -56,6 +57,8 @@ class BatchSaver {
   Result<const Owner*> OwnerOf(InodeRef ref);
   Result<bool> IsVisible(Item* item);
   Result<pb::HistoryEntry::Cause> CauseOf(const Item& item);
+  // Adds the change to the item's row if an undo would not take it back together with the first.
+  Status SaveIfLater(const Bytes& subject, Item* item, int64_t tag);
   Status SaveVisible(const Bytes& subject, const Item& item, int64_t tag);
   // Returns the tag of the last moment at which an inode that is not shown had a name, or 0.
   Result<int64_t> LastShown(InodeRef ref) const;
@@ -72,6 +75,7 @@ class BatchSaver {
   const replication::TreeChange& change_;
   const int64_t at_;
   const int64_t wall_at_;
+  const int64_t resumed_at_;
   std::map<Bytes, Item> items_;  // by subject
   std::map<Ino, Owner> owners_;
   std::map<Bytes, bool> chunk_data_;  // whether the batch puts or deletes it, by key

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cassert>
+#include <cstdlib>
 #include <functional>
 #include <map>
 
@@ -12,7 +13,8 @@ namespace {
 bool ContinuesGroup(const ChangeTime& latest, const ChangeTime& next,
                     std::span<const int64_t> marks) {
   assert(latest.tag <= next.tag);
-  const bool has_paused = next.begin - latest.end >= kGroupPauseMicros;
+  const bool has_paused =
+      next.begin - latest.end >= kGroupPauseMicros || next.resumed_at != latest.resumed_at;
   const bool was_clock_set_back = latest.begin - next.begin >= kGroupPauseMicros;
   const auto mark = std::ranges::upper_bound(marks, latest.tag);
   const bool crosses_mark = next.author == 0 && mark != marks.end() && *mark <= next.tag;
@@ -20,6 +22,20 @@ bool ContinuesGroup(const ChangeTime& latest, const ChangeTime& next,
 }
 
 }  // namespace
+
+bool AuthorPauses::EndsPause(uint64_t author, int64_t made_at) const {
+  const auto work = work_.find(author);
+  return work == work_.end() || std::abs(made_at - work->second.latest_at) >= kGroupPauseMicros;
+}
+
+int64_t AuthorPauses::ResumedAt(uint64_t author, int64_t made_at) const {
+  return EndsPause(author, made_at) ? made_at : work_.at(author).resumed_at;
+}
+
+void AuthorPauses::NoteChange(uint64_t author, int64_t made_at) {
+  const int64_t resumed_at = ResumedAt(author, made_at);
+  work_[author] = {.resumed_at = resumed_at, .latest_at = made_at};
+}
 
 std::vector<std::vector<size_t>> GroupChanges(std::span<const ChangeTime> changes,
                                               std::span<const int64_t> marks) {

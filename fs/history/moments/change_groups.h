@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <span>
 #include <vector>
 
@@ -15,6 +16,25 @@ struct ChangeTime {
   int64_t tag = 0;      // of the last moment before it
   int64_t begin = 0;    // by the wall clock
   int64_t end = 0;
+  int64_t resumed_at = 0;  // as in pb::SavedItem
+};
+
+// Finds the other machines' pauses by their own clocks, because the work of a day that a machine
+// has spent offline arrives without any.
+class AuthorPauses {
+ public:
+  // Returns when the author's last pause before `made_at` ended.
+  int64_t ResumedAt(uint64_t author, int64_t made_at) const;
+  void NoteChange(uint64_t author, int64_t made_at);
+  // Whether a change at that time is the first after a pause.
+  bool EndsPause(uint64_t author, int64_t made_at) const;
+
+ private:
+  struct Work {
+    int64_t resumed_at = 0;
+    int64_t latest_at = 0;
+  };
+  std::map<uint64_t, Work> work_;  // by author
 };
 
 // Returns the indexes of each group's changes in order, and the newest group first. `changes` are

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <iterator>
 #include <vector>
 
 namespace kvfs::fs::moments {
@@ -23,6 +24,18 @@ TEST(ChangeGroups, OtherMachineNeitherJoinsNorBridgesAGroup) {
   const std::vector changes{ChangeAt(0), ChangeAt(500, 7), ChangeAt(1000), ChangeAt(2400, 7),
                             ChangeAt(3500)};
   EXPECT_EQ(GroupChanges(changes, {}), (Groups{{4}, {1, 3}, {0, 2}}));
+}
+
+TEST(ChangeGroups, OtherMachinesPauseCountsAlthoughItsChangesArriveTogether) {
+  AuthorPauses pauses;
+  std::vector<ChangeTime> changes;
+  for (const int64_t made_millis : {5000, 6999, 8998, 10'998, 11'000}) {
+    changes.push_back(ChangeAt(std::ssize(changes), 7));
+    changes.back().resumed_at = pauses.ResumedAt(7, made_millis * 1000);
+    pauses.NoteChange(7, made_millis * 1000);
+    pauses.NoteChange(8, 0);
+  }
+  EXPECT_EQ(GroupChanges(changes, {}), (Groups{{3, 4}, {0, 1, 2}}));
 }
 
 TEST(ChangeGroups, LongWriteIsNoPause) {

@@ -23,13 +23,25 @@ class ChangeScanner {
       return Status::Ok();  // no moment has the state before it
     }
     const pb::Moment& moment = *std::prev(next);
-    const int64_t begin = row.wall_until != 0
-                              ? row.wall_until
-                              : moment.wall_since() + moment.until() - moment.since();
-    Change change{.time = {.author = row.author, .tag = moment.tag(), .begin = begin, .end = begin},
-                  .row_tag = row.tag};
-    return subject.is_entry() ? AddName(subject, row, std::move(change))
-                              : AddInode(subject, row, std::move(change));
+    const auto change_from = [&](const Origin& origin) {
+      const int64_t begin = origin.wall_until != 0
+                                ? origin.wall_until
+                                : moment.wall_since() + moment.until() - moment.since();
+      return Change{.time = {.author = origin.author,
+                             .tag = moment.tag(),
+                             .begin = begin,
+                             .end = begin,
+                             .resumed_at = origin.resumed_at},
+                    .row_tag = row.tag};
+    };
+    const auto add = subject.is_entry() ? &ChangeScanner::AddName : &ChangeScanner::AddInode;
+    KVFS_RETURN_IF_ERROR((this->*add)(subject, row, change_from(row.first)));
+    if (!row.later.has_value()) {
+      return Status::Ok();
+    }
+    const bool is_of_new_file = subject.is_record() && !row.saved.has_value();
+    return is_of_new_file ? AddSaveOfNewFile(subject, change_from(*row.later))
+                          : (this->*add)(subject, row, change_from(*row.later));
   }
 
   std::vector<Change>& changes() { return changes_; }
@@ -74,6 +86,16 @@ class ChangeScanner {
     }
     change.place = PlaceOfLink(before.sole_link());
     changes_.push_back(std::move(change));
+    return Status::Ok();
+  }
+
+  Status AddSaveOfNewFile(const Subject& subject, Change change) {
+    change.before = {.ino = subject.owner, .home = subject.home};
+    KVFS_ASSIGN_OR_RETURN(const auto after, RecordAfter(*rows_, change));
+    if (after.has_value() && after->has_sole_link()) {
+      change.place = PlaceOfLink(after->sole_link());
+      changes_.push_back(std::move(change));
+    }
     return Status::Ok();
   }
 

@@ -79,7 +79,11 @@ Result<std::set<Ino>> InodesWithVersions(const Rows& rows) {
   std::set<Ino> files;
   const Rows::Visitor visit = [&](ByteView key, const std::vector<Row>& saved) -> Result<bool> {
     const Subject subject = ParseSubject(key);
-    const auto has_value = [](const Row& row) { return row.saved.has_value(); };
+    const bool is_file = subject.is_record() && subject.owner != subject.home;
+    // The deletion of a file is a version of its name.
+    const auto has_value = [is_file](const Row& row) {
+      return row.saved.has_value() && !(is_file && row.saved->cause() == pb::HistoryEntry::DELETED);
+    };
     if ((subject.is_entry() || subject.is_record()) && std::ranges::any_of(saved, has_value)) {
       files.insert(subject.owner);
       KVFS_RETURN_IF_ERROR(finder.Add(subject));

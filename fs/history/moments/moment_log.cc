@@ -129,13 +129,17 @@ Status MomentLog::ReadSettingLocked(bool is_switch, bool is_own) {
 // ---- Changes ----
 
 // Whether the present state gets a moment before the change (doc/design/history.md).
-bool MomentLog::IsDue(int64_t at, bool merges, const BatchSaver& saver) const {
+bool MomentLog::IsDue(int64_t at, bool merges, bool ends_pause, const BatchSaver& saver) const {
   // This machine's side of a conflict must stay available as a whole.
   if (merges) {
     return true;
   }
   // A state that has rested is probably a finished save.
   if (at - state_.present().since() >= kRestMicros) {
+    return true;
+  }
+  // The same holds if it has rested on the machine that the change comes from.
+  if (ends_pause) {
     return true;
   }
   // A tree that never rests needs moments too.
@@ -179,17 +183,23 @@ pb::Moment& MomentLog::Take(int64_t at) {
 Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& options,
                           const replication::TreeChange& change, Applied* applied) {
   const int64_t now = clock_.Now();
-  // A change counts from when it was made, but no earlier than the states before it, so that the
-  // moments stay in order.
-  const int64_t at = std::max({now - change.age_micros, state_.present().since(),
+  const bool is_foreign = change.author != 0;
+  // An own change counts from when it was made, but no earlier than the states before it, so that
+  // the moments stay in order.
+  const int64_t at = std::max({is_foreign ? now : now - change.age_micros, state_.present().since(),
                                moments_.empty() ? 0 : moments_.rbegin()->second.until()});
   const int64_t wall_at = clock_.Wall() - (now - at);
-  const bool is_foreign = change.author != 0;
+  if (!change.continues) {
+    made_at_ = clock_.Wall() - change.age_micros;
+  }
+  const bool ends_pause = is_foreign && pauses_.EndsPause(change.author, made_at_);
   const bool merges = is_foreign && has_own_change_ && at - foreign_at_ >= kRestMicros;
-  BatchSaver saver(rows_, &changed_, &change, &writes, at, wall_at);
+  BatchSaver saver(rows_, &changed_, &change, &writes, at, wall_at,
+                   is_foreign ? pauses_.ResumedAt(change.author, made_at_) : 0);
   is_unfinished_ = change.continues;
   const bool is_due = is_current_ || !knows_changes_ || changed_.size() >= kMaxChangedItems ||
-                      change.is_unfinished || (!change.follows_at_once && IsDue(at, merges, saver));
+                      change.is_unfinished ||
+                      (!change.follows_at_once && IsDue(at, merges, ends_pause, saver));
   // Within a burst, a guess saves reads. After one, it would let a background job end the pause.
   const bool is_in_burst = at - state_.present().since() < kBurstMicros;
   KVFS_ASSIGN_OR_RETURN(const bool is_visible, saver.Examine(is_due || !is_in_burst));
@@ -203,6 +213,10 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
     state_.mutable_present()->set_wall_since(wall_at);
     has_own_change_ = !is_foreign;
     foreign_at_ = is_foreign ? at : foreign_at_;
+  }
+  // A long write is no pause, although only its end is visible.
+  if (is_foreign && (is_visible || !change.new_chunks.empty())) {
+    pauses_.NoteChange(change.author, made_at_);
   }
   if (!moments_.empty()) {
     KVFS_RETURN_IF_ERROR(saver.Save(moments_.rbegin()->first));

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "fs/history/moments/batch_saver.h"
+#include "fs/history/moments/change_groups.h"
 #include "fs/history/moments/steady_clock.h"
 
 namespace kvfs::fs::moments {
@@ -60,7 +61,7 @@ class MomentLog {
 
  private:
   // All of these require mutex_.
-  bool IsDue(int64_t at, bool merges, const BatchSaver& saver) const;
+  bool IsDue(int64_t at, bool merges, bool ends_pause, const BatchSaver& saver) const;
   pb::Moment& Take(int64_t at);
   Status ApplyOn(Writes writes, const replication::ApplyOptions& options,
                  const replication::TreeChange& change, Applied* applied);
@@ -87,6 +88,8 @@ class MomentLog {
   std::set<int64_t> unsaved_;  // tags of the moments that have changed or gone
   int64_t last_tag_ = 0;
   ChangedItems changed_;
+  AuthorPauses pauses_;
+  int64_t made_at_ = 0;          // of the latest change, by its author's clock
   bool is_current_ = false;      // the latest moment equals the present
   bool knows_changes_ = false;   // `changed_` has all that differs from it
   bool is_unfinished_ = false;   // as in the latest TreeChange

@@ -58,11 +58,18 @@ Result<std::optional<Bytes>> ValueOfRow(ByteView stored) {
   return std::optional(std::move(*saved->mutable_value()));
 }
 
+Origin OriginOf(const pb::SavedItem& saved) {
+  return {
+      .wall_until = saved.wall_until(), .author = saved.author(), .resumed_at = saved.resumed_at()};
+}
+
 Status LoadRow(ByteView stored, Row* row) {
   KVFS_ASSIGN_OR_RETURN(row->saved, ParseSaved(stored));
   if (row->saved.has_value()) {
-    row->wall_until = row->saved->wall_until();
-    row->author = row->saved->author();
+    row->first = OriginOf(*row->saved);
+    if (row->saved->has_later()) {
+      row->later = OriginOf(row->saved->later());
+    }
     if (row->saved->was_absent()) {
       row->saved.reset();
     }

@@ -60,14 +60,21 @@ std::optional<Subject> SubjectOfItem(ByteView pk, ByteView ck);
 // REQUIRES: it is the subject of a Row.
 Subject ParseSubject(ByteView subject);
 
+// Where a change has come from, as in pb::SavedItem.
+struct Origin {
+  int64_t wall_until = 0;  // 0 if it is not known
+  uint64_t author = 0;
+  int64_t resumed_at = 0;
+};
+
 struct Row {
   int64_t tag = 0;
   uint64_t bytes = 0;  // that it takes
   // Absent if the subject did not exist. Content and extended attributes are not loaded.
   std::optional<pb::SavedItem> saved{};
-  // As in pb::SavedItem, also for an entry that did not exist. The time is 0 if it is not known.
-  int64_t wall_until = 0;
-  uint64_t author = 0;
+  // These two are also known for an entry that did not exist.
+  Origin first{};
+  std::optional<Origin> later{};
 };
 // Whether a listing shows the row. A deletion is the row of an entry, and not of the record too.
 bool IsVersion(const Subject& subject, const pb::SavedItem& saved);

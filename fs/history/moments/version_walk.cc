@@ -80,8 +80,11 @@ Status VersionWalk::VisitDirectory(InodeRef ref, const std::vector<Row>& version
   if (skips_unchanged_ && !with_versions_.has_value()) {
     KVFS_ASSIGN_OR_RETURN(with_versions_, InodesWithVersions(*rows_));
   }
+  std::vector<std::pair<int64_t, Bytes>> deletions;  // time and ck
   const auto add = [&](ByteView subject, const std::vector<Row>& rows) {
-    if (!skips_unchanged_ || rows.size() > 1 || rows.front().saved.has_value()) {
+    if (count_ && IsPlainDeletion(rows, place)) {
+      deletions.emplace_back(rows.back().first.wall_until, ParseSubject(subject).ck);
+    } else if (!skips_unchanged_ || rows.size() > 1 || rows.front().saved.has_value()) {
       entries.emplace(ParseSubject(subject).ck);
     }
     return true;
@@ -103,7 +106,23 @@ Status VersionWalk::VisitDirectory(InodeRef ref, const std::vector<Row>& version
   for (const Bytes& ck : entries) {
     KVFS_RETURN_IF_ERROR(VisitName(ref.ino, ck, place));
   }
+  for (const auto& [wall_until, ck] : deletions) {
+    if (!entries.contains(ck) && !count_(wall_until)) {
+      KVFS_RETURN_IF_ERROR(VisitName(ref.ino, ck, place));
+    }
+  }
   return Status::Ok();
+}
+
+bool VersionWalk::IsPlainDeletion(const std::vector<Row>& rows, const Place& place) const {
+  const auto has_value = [](const Row& row) { return row.saved.has_value(); };
+  const Row& last = rows.back();
+  if (std::ranges::count_if(rows, has_value) != 1 || !has_value(last) || last.tag > place.until ||
+      last.saved->cause() != pb::HistoryEntry::DELETED) {
+    return false;
+  }
+  const Result<pb::Dentry> entry = DecodeDentry(last.saved->value());
+  return entry.ok() && entry->ino() != entry->home() && !with_versions_->contains(entry->ino());
 }
 
 // What happens to an inode after it has lost the name is the history of another path. But an editor

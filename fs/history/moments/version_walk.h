@@ -31,6 +31,9 @@ class VersionWalk {
   // Leaves out the names that have no version at or below them, so that a large tree with a small
   // history is quick.
   void SkipUnchanged() { skips_unchanged_ = true; }
+  // With SkipUnchanged(): offers each name whose only version is the deletion of a file, by its
+  // time. The walk leaves the name out if `count` returns true, which saves all reads for it.
+  void CountDeletions(std::function<bool(int64_t wall_until)> count) { count_ = std::move(count); }
 
   // Returns whether the path exists, or has rows.
   Result<bool> Run();
@@ -45,6 +48,7 @@ class VersionWalk {
   size_t wanted_depth() const { return wanted_.names_size(); }
   Status VisitInode(InodeRef ref, const Place& place);
   Status VisitDirectory(InodeRef ref, const std::vector<Row>& versions, const Place& place);
+  bool IsPlainDeletion(const std::vector<Row>& rows, const Place& place) const;
   Status VisitName(Ino directory, const Bytes& ck, Place place);
   // Returns until when the rows of an inode belong to the name that it lost in `row`.
   Result<int64_t> NamedUntil(InodeRef ref, const Row& row) const;
@@ -56,6 +60,7 @@ class VersionWalk {
   std::map<Ino, int64_t> seen_until_;  // of directories, and of files that have rows
   bool is_found_ = false;
   bool skips_unchanged_ = false;
+  std::function<bool(int64_t)> count_;
   std::optional<std::set<Ino>> with_versions_;  // loaded at the first directory that is listed
 };
 

@@ -57,7 +57,8 @@ Result<std::optional<Versions::Version>> Versions::VersionOf(ByteView subject,
 }
 
 Result<bool> Versions::Find(const pb::MomentPath& path, bool descends,
-                            const std::function<void(Version)>& take) const {
+                            const std::function<void(Version)>& take,
+                            const std::function<bool(int64_t)>& count) const {
   const auto visit = [&](const VersionWalk::Found& found) {
     for (size_t i = 0; i < found.rows.size(); ++i) {
       if (found.rows[i].tag > found.after && found.rows[i].tag <= found.until) {
@@ -72,6 +73,7 @@ Result<bool> Versions::Find(const pb::MomentPath& path, bool descends,
   };
   VersionWalk walk(rows_, &path, descends, visit);
   walk.SkipUnchanged();
+  walk.CountDeletions(count);
   return walk.Run();
 }
 
@@ -89,7 +91,14 @@ Status Versions::List(const pb::MomentRequest::List& request, int64_t wall_since
       newest.erase(newest.begin());
     }
   };
-  KVFS_ASSIGN_OR_RETURN(const bool is_found, Find(request.path(), /*descends=*/true, take));
+  const auto count_if_unlisted = [&](int64_t until) {
+    const bool is_unlisted = newest.size() == request.limit() && until >= wall_since &&
+                             (newest.empty() || until < newest.begin()->first);
+    reply->set_count(reply->count() + (is_unlisted ? 1 : 0));
+    return is_unlisted;
+  };
+  KVFS_ASSIGN_OR_RETURN(const bool is_found,
+                        Find(request.path(), /*descends=*/true, take, count_if_unlisted));
   reply->set_is_found(is_found);
   for (auto& [until, version] : newest) {
     *reply->add_versions() = std::move(version);

@@ -24,8 +24,10 @@ class Versions {
   };
 
   // Calls `take` in no particular order. Returns whether the path exists or has versions.
+  // `count` is as in VersionWalk::CountDeletions().
   Result<bool> Find(const pb::MomentPath& path, bool descends,
-                    const std::function<void(Version)>& take) const;
+                    const std::function<void(Version)>& take,
+                    const std::function<bool(int64_t)>& count = {}) const;
   Result<std::optional<Version>> VersionOf(ByteView subject, const std::vector<Row>& rows,
                                            size_t index) const;
   // Returns the tag of the last moment in (after, until], or 0.

@@ -10,6 +10,7 @@
 #include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/model/store_items.h"
+#include "kvcore/versioning/hybrid_clock.h"
 
 namespace kvfs::journal {
 namespace {
@@ -325,6 +326,10 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   if (parts_.history->is_on()) {
     NoteAuthor(record, &change);
     AddChunksOf(record, &change);
+  }
+  if (change.author != 0) {
+    change.age_micros =
+        parts_.clock->WallNanos() / 1000 - versioning::MillisOf(record.time()) * 1000;
   }
   const std::unique_lock tree_lock(tree_mutex_);
   KVFS_RETURN_IF_ERROR(parts_.history->Apply(std::move(writes), options, change).status());
