@@ -1,6 +1,22 @@
 #include "tools/resolve_options.h"
 
+#include <unistd.h>
+
+#include <filesystem>
+#include <string>
+#include <system_error>
+#include <utility>
+
 namespace kvfs::tools {
+namespace {
+
+bool IsOtherFileThanProgram(const std::string& word) {
+  std::error_code absent;
+  const auto status = std::filesystem::status(word, absent);
+  return exists(status) && (!is_regular_file(status) || access(word.c_str(), X_OK) != 0);
+}
+
+}  // namespace
 
 void ResolveOptions::AddTo(CLI::App* command, const std::string& path_help) {
   command->add_option("PATH", flags_.path, path_help);
@@ -54,6 +70,12 @@ Result<ResolveFlags> ResolveOptions::Parse() const {
   if (flags.choice == ResolveChoice::kMerge && flags.path.empty() &&
       flags.merge.command != kLineMergeCommand) {  // --merge has taken the only argument
     flags.path = std::exchange(flags.merge.command, kLineMergeCommand);
+  }
+  // With `--merge *.txt`, the shell would run the first file's name as a command.
+  if (flags.choice == ResolveChoice::kMerge && flags.merge.command != kLineMergeCommand &&
+      IsOtherFileThanProgram(flags.merge.command)) {
+    return Status::InvalidArgument("--merge: " + flags.merge.command +
+                                   " is not a command; pass one PATH, which may be a directory");
   }
   if (flags.merge.allows_markers && flags.merge.command != kLineMergeCommand) {
     return Status::InvalidArgument("--markers applies only to --merge without a command");

@@ -53,8 +53,8 @@ std::optional<Bytes> Sockets::Admit(const Bytes& address, const PublicKey& key) 
                        ? "its token was used, has expired or was revoked; `kvfs invite` makes a "
                          "new one"
                        : "key " + ToHex(AsBytes(key)) +
-                             " is not allowed; if you trust this peer, add the key with "
-                             "`kvfs-admin keys add`"));
+                             " is not allowed; if you trust this peer, give it a token from `kvfs "
+                             "invite`, or on a server add the key with `kvfs-admin keys add`"));
   }
   return std::nullopt;
 }

@@ -212,9 +212,9 @@ std::optional<env::Message> Sockets::Understand(std::vector<zmq::message_t> part
       return drop(&BusStats::impostors);
     }
     if (switchboard_->IsRevoked(user_id)) {
-      WarnOfDroppedMessage(
-          &parts.front(),
-          "has been removed; stop the peer, or allow it again with `kvfs-admin keys add`");
+      WarnOfDroppedMessage(&parts.front(),
+                           "has been removed; stop the peer, or allow it again with `kvfs remove "
+                           "--undo` or on a server `kvfs-admin keys add`");
       return drop(&BusStats::unauthorized);
     }
     if (!switchboard_->ChargeGuest(user_id, bytes, WallMillis())) {

@@ -483,10 +483,6 @@ Task<Errno> UnitKeeper::ShowBeside(const LoadedInode* own, const pb::FormerUnit*
   const InodeRef parent = RefOfDirectory(aside.parent());
   const VersionStamp stamp{.time = parts_.client->Now(), .dot = {self(), own->ref.ino}};
   const EntryName named{parent.ino, former->name()};
-  const EntryName beside{parent.ino, ConflictName(named.name, stamp)};
-  auto renamed = co_await parts_.names->Rename(parent, aside.name(), parent, beside.name,
-                                               RenameMode::kNoReplace);
-  KVFS_CO_RETURN_IF_ERROR(renamed.ok() ? Errno() : renamed.error());
   KVFS_CO_ASSIGN_OR_RETURN(const auto other, co_await Find(parent, named.name));
   bool wins = false;
   if (other.has_value()) {
@@ -498,6 +494,13 @@ Task<Errno> UnitKeeper::ShowBeside(const LoadedInode* own, const pb::FormerUnit*
       wins = std::max(own_work, former->worked_at()) >= other_work;
     }
   }
+  const std::string& loser = wins ? former->machine() : parts_.machine;
+  const EntryName beside{
+      parent.ino,
+      ConflictName(named.name, stamp, static_cast<uint32_t>(own->ref.ino), kMaxNameBytes, loser)};
+  auto renamed = co_await parts_.names->Rename(parent, aside.name(), parent, beside.name,
+                                               RenameMode::kNoReplace);
+  KVFS_CO_RETURN_IF_ERROR(renamed.ok() ? Errno() : renamed.error());
   if (wins) {
     renamed = co_await parts_.names->Rename(parent, beside.name, parent, named.name,
                                             RenameMode::kExchange);
@@ -515,7 +518,7 @@ Task<Errno> UnitKeeper::ShowBeside(const LoadedInode* own, const pb::FormerUnit*
   note.set_ino(wins || others == 0 ? own->ref.ino : others);
   note.set_home(note.ino());
   AddSide(wins ? own->ref.ino : others, named, wins ? parts_.machine : former->machine(), &note);
-  AddSide(wins ? others : own->ref.ino, beside, wins ? former->machine() : parts_.machine, &note);
+  AddSide(wins ? others : own->ref.ino, beside, loser, &note);
   ChangeSet changes;
   changes.AllowReserve();
   changes.PutNote(keys::ConflictNote(stamp.time, own->ref.ino), note.SerializeAsString());

@@ -56,6 +56,7 @@ class Conflicts(unittest.TestCase):
         wanted = "1\n2\n3\n4 by 1\n5\n6\n7\n8 by 2\n9\n"
         self.assertEqual(self.on("kvfs resolve merged/apart --merge --print"), wanted)
         self.assertIn("+8 by 2", self.on("kvfs resolve merged/apart --diff"))
+        self.assertIn("is not a command", self.on("kvfs resolve --merge merged/apart merged/same", code=1))
         planned = json.loads(self.on("kvfs resolve merged --merge --dry-run --json", code=2))
         self.assertEqual(len(self.items("merged")), 3)
         done = json.loads(self.on("kvfs resolve merged --merge --json", code=2))

@@ -61,6 +61,7 @@ class AnyUnit:
         # git's message of the last commit is a file like any other.
         (conflict,) = (one for one in self.machines.conflicts(2) if "MSG" not in one["versions"][0]["path"])
         self.assertEqual([one["path"] for one in conflict["versions"]], [f"/{self.UNIT}", copy[1:]])
+        self.assertIn(f".conflict-{conflict['versions'][1]['machine'][:20]}-", copy)
         self.assertEqual([self.use(1, "db"), self.use_copy(1, copy)], [{"base", *side} for side in sides])
         return copy
 

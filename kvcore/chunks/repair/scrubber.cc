@@ -157,7 +157,7 @@ Task<Result<bool>> Scrubber::Mend(ChunkId id) {
   if (!mended.ok()) {
     Count(&Counts::failures);
     Tell(chunk + " is damaged or missing: " + mended.status().message() +
-         "; run `kvfs-admin scrub` to retry the repair");
+         "; `kvfs scrub`, or on a server `kvfs-admin scrub`, retries the repair");
   } else if (*mended) {
     Count(&Counts::mended_chunks);
     Tell(chunk + " was damaged or missing and has been restored from another node");
