@@ -20,6 +20,7 @@
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/cli/printable.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
@@ -248,11 +249,14 @@ Result<int> DiffCommand(const std::string& path) {
   KVFS_ASSIGN_OR_RETURN(const FileConflicts file, ConflictsOf(path));
   KVFS_ASSIGN_OR_RETURN(const Versions versions, VersionsOf(file, path));
   for (const Input& copy : versions.copies) {
-    const Outcome outcome = RunCommand({"diff", "-u", copy.path, versions.target.path});
+    const Outcome outcome = RunCommand({"diff", "-u", "--label", Printable(copy.path), "--label",
+                                        Printable(versions.target.path), copy.path,
+                                        versions.target.path});
     if (outcome.exit_code != 0 && outcome.exit_code != 1) {
       return Status::IoError("cannot compare " + copy.path + " with diff: " + outcome.output);
     }
-    PrintRaw(outcome.output);
+    // Another machine's text must not redraw the question that follows it.
+    PrintRaw(isatty(STDOUT_FILENO) != 0 ? PrintableLines(outcome.output) : outcome.output);
   }
   return kExitOk;
 }
