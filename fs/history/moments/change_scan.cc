@@ -1,8 +1,10 @@
 #include "fs/history/moments/change_scan.h"
 
 #include <algorithm>
+#include <deque>
 #include <iterator>
 #include <map>
+#include <tuple>
 #include <utility>
 
 namespace kvfs::fs::moments {
@@ -44,7 +46,7 @@ class ChangeScanner {
                           : (this->*add)(subject, row, change_from(*row.later));
   }
 
-  std::vector<Change>& changes() { return changes_; }
+  std::deque<Change>& changes() { return changes_; }
 
  private:
   Status AddName(const Subject& subject, const Row& row, Change change) {
@@ -109,8 +111,24 @@ class ChangeScanner {
 
   const Rows* const rows_;
   const std::span<const pb::Moment> moments_;
-  std::vector<Change> changes_;
+  std::deque<Change> changes_;
 };
+
+// Changes are large, so each is moved only once.
+std::vector<Change> SortChanges(std::deque<Change> changes) {
+  std::vector<std::tuple<int64_t, int64_t, size_t>> order;  // tag, begin and index
+  order.reserve(changes.size());
+  for (const Change& change : changes) {
+    order.emplace_back(change.time.tag, change.time.begin, order.size());
+  }
+  std::ranges::sort(order);
+  std::vector<Change> sorted;
+  sorted.reserve(changes.size());
+  for (const auto& [tag, begin, index] : order) {
+    sorted.push_back(std::move(changes[index]));
+  }
+  return sorted;
+}
 
 void FindSources(std::vector<Change>* changes) {
   std::map<std::pair<int64_t, Place>, size_t> moves;  // by tag and destination
@@ -140,10 +158,7 @@ Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Mo
     return true;
   };
   KVFS_RETURN_IF_ERROR(rows.VisitItems(visit));
-  std::vector<Change> changes = std::move(scanner.changes());
-  std::ranges::stable_sort(changes, {}, [](const Change& change) {
-    return std::pair(change.time.tag, change.time.begin);
-  });
+  std::vector<Change> changes = SortChanges(std::move(scanner.changes()));
   FindSources(&changes);
   return changes;
 }

@@ -26,13 +26,17 @@ uint64_t NumberAt(ByteView key, size_t offset) {
   return number;
 }
 
+bool IsOfChunk(ByteView key) {
+  return key.size() >= kTableBytes && key[kTableBytes - 1] == static_cast<char>(Table::kChunk);
+}
+
 struct RowKeyParts {
   ByteView subject;
   int64_t tag = 0;
 };
 
 Result<RowKeyParts> SplitRowKey(ByteView key) {
-  const bool is_chunk = key.starts_with(PrefixOf(Table::kChunk));
+  const bool is_chunk = IsOfChunk(key);
   if (key.size() < kTableBytes + (is_chunk ? sizeof(client::ChunkId) : 1) + 2 * kNumberBytes + 1) {
     return MalformedRow();
   }
@@ -151,7 +155,7 @@ std::optional<Subject> SubjectOfItem(ByteView pk, ByteView ck) {
 }
 
 Subject ParseSubject(ByteView subject) {
-  if (subject.starts_with(PrefixOf(Table::kChunk))) {
+  if (IsOfChunk(subject)) {
     return {.owner = NumberAt(subject, kTableBytes + sizeof(client::ChunkId))};
   }
   const Ino home = NumberAt(subject, kTableBytes);
@@ -267,12 +271,14 @@ Result<std::vector<Row>> Rows::Of(const Bytes& subject) const {
 
 Result<Bytes> Rows::Visit(const Bytes& begin, const Bytes& end, const Visitor& visit) const {
   const auto stored = store()->Scan(begin, end);
+  Bytes subject;  // these two keep their memory from one subject to the next
+  std::vector<Row> rows;
   while (stored->Valid()) {
     KVFS_ASSIGN_OR_RETURN(const auto first, SplitRowKey(stored->key()));
-    const Bytes subject(first.subject);
+    subject = first.subject;
     const Subject parsed = ParseSubject(subject);
     const bool loads = parsed.is_chunk() || parsed.is_entry() || parsed.is_record();
-    std::vector<Row> rows;
+    rows.clear();
     for (; stored->Valid() && stored->key().starts_with(subject); stored->Next()) {
       KVFS_ASSIGN_OR_RETURN(const auto key, SplitRowKey(stored->key()));
       Row& row = rows.emplace_back(
