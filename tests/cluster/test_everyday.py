@@ -35,7 +35,7 @@ class Conflicts(unittest.TestCase):
         return said
 
     def items(self, directory):
-        return json.loads(self.on(f"kvfs conflicts {directory} --json"))["items"]
+        return json.loads(self.machines.shell(1, "", f"kvfs conflicts {directory} --json"))["items"]
 
     def test_list_has_paths_to_paste_and_one_line_for_a_repository_or_database(self):
         lines = self.on("kvfs conflicts listed").partition("To settle")[0].splitlines()

@@ -137,6 +137,9 @@ void FindSources(std::vector<Change>* changes) {
       moves[{change.time.tag, *change.moved_to}] = i;
     }
   }
+  if (moves.empty()) {
+    return;
+  }
   for (Change& change : *changes) {
     if (const auto move = moves.find({change.time.tag, change.place}); move != moves.end()) {
       change.source = move->second;

@@ -30,7 +30,8 @@ struct PlaceHash {
     return std::hash<Bytes>()(place.name) ^ place.directory;
   }
 };
-using Places = std::unordered_set<Place, PlaceHash>;
+using Places =
+    std::unordered_set<std::reference_wrapper<const Place>, PlaceHash, std::equal_to<Place>>;
 
 }  // namespace
 
@@ -50,8 +51,7 @@ Result<const DirectoryPath*> RecentChanges::DirectoryOf(const Place& place, cons
   return paths_.Find(place.directory, change.row_tag, change.row_tag + 1);
 }
 
-Result<bool> RecentChanges::IsWanted(const Place& place, const Change& change) {
-  KVFS_ASSIGN_OR_RETURN(const DirectoryPath* const directory, DirectoryOf(place, change));
+bool RecentChanges::IsWanted(const DirectoryPath* directory, const Place& place) const {
   return directory != nullptr &&
          (path_.empty() || (directory->path + "/" + place.name + "/").starts_with(path_ + "/"));
 }
@@ -60,17 +60,19 @@ Status RecentChanges::Load() {
   moments_ = log_->List();
   KVFS_ASSIGN_OR_RETURN(changes_, ScanChanges(*rows_, moments_));
   std::vector<bool> is_wanted;
+  std::vector<bool> has_path;
   for (const Change& change : changes_) {
-    KVFS_ASSIGN_OR_RETURN(bool is_here, IsWanted(change.place, change));
+    KVFS_ASSIGN_OR_RETURN(const DirectoryPath* const directory, DirectoryOf(change.place, change));
+    has_path.push_back(directory != nullptr);
+    bool is_here = IsWanted(directory, change.place);
     if (!is_here && change.moved_to.has_value()) {
-      KVFS_ASSIGN_OR_RETURN(is_here, IsWanted(*change.moved_to, change));
+      KVFS_ASSIGN_OR_RETURN(const auto* destination, DirectoryOf(*change.moved_to, change));
+      is_here = IsWanted(destination, *change.moved_to);
     }
     is_wanted.push_back(is_here);
   }
   for (size_t i = 0; i < changes_.size(); ++i) {
-    const Change& change = changes_[i];
-    KVFS_ASSIGN_OR_RETURN(const DirectoryPath* const directory, DirectoryOf(change.place, change));
-    if (directory != nullptr && (is_wanted[i] || is_wanted[change.source.value_or(i)])) {
+    if (has_path[i] && (is_wanted[i] || is_wanted[changes_[i].source.value_or(i)])) {
       wanted_.push_back(i);
     }
   }
@@ -154,9 +156,8 @@ Status RecentChanges::Describe(const Group& group, pb::ChangeGroup* described) {
   described->set_author(changes_[group.front()].time.author);
   described->set_wall_first(first);
   described->set_wall_last(last);
-  Places seen;
-  std::vector<std::pair<size_t, size_t>>
-      listed;  // the length of its directory's path, and an index
+  Places seen(group.size());
+  std::vector<std::pair<size_t, size_t>> listed;  // length of its directory's path, and index
   for (const size_t i : group) {
     const Change& change = changes_[i];
     if (seen.insert(change.place).second && (IsListed(change) || group.size() == 1)) {
@@ -165,7 +166,8 @@ Status RecentChanges::Describe(const Group& group, pb::ChangeGroup* described) {
     }
   }
   described->set_count(listed.size());
-  std::ranges::sort(listed);
+  std::ranges::partial_sort(listed,
+                            std::ranges::next(listed.begin(), kDescribedChanges, listed.end()));
   for (const auto& [length, i] : listed | std::views::take(kDescribedChanges)) {
     KVFS_RETURN_IF_ERROR(Describe(changes_[i], described->add_changes()));
   }

@@ -28,7 +28,7 @@ class RecentChanges {
   Status Load();
   // Returns the directory of a place at the time of a change, or null as DirectoryPaths does.
   Result<const DirectoryPath*> DirectoryOf(const Place& place, const Change& change);
-  Result<bool> IsWanted(const Place& place, const Change& change);
+  bool IsWanted(const DirectoryPath* directory, const Place& place) const;
   // Finds out how long a file was written to, which its row does not say.
   Status FindEnd(Change* change) const;
   Result<std::vector<Group>> Groups();

@@ -100,6 +100,19 @@ Result<std::optional<Bytes>> SeekRow(replication::StoreIterator* rows, ByteView 
   return std::optional<Bytes>();
 }
 
+std::optional<Subject> SubjectInHome(Ino home, ByteView ck) {
+  constexpr Tag kOfTree[] = {Tag::kSelf,   Tag::kAlive, Tag::kTimes,  Tag::kHeir,  Tag::kMember,
+                             Tag::kDentry, Tag::kInode, Tag::kInline, Tag::kXattr, Tag::kBlock};
+  if (home == 0 || ck.empty() || !std::ranges::contains(kOfTree, static_cast<Tag>(ck.front()))) {
+    return std::nullopt;
+  }
+  Subject subject{.home = home, .ck = ck};
+  if (!subject.is_entry()) {
+    subject.owner = subject.tag() < Tag::kDentry ? home : keys::ParseOwner(ck).value_or(home);
+  }
+  return subject;
+}
+
 }  // namespace
 
 // ---- Keys ----
@@ -140,18 +153,7 @@ Bytes RowKey(Bytes subject, int64_t tag) {
 }
 
 std::optional<Subject> SubjectOfItem(ByteView pk, ByteView ck) {
-  constexpr Tag kOfTree[] = {Tag::kSelf,   Tag::kAlive, Tag::kTimes,  Tag::kHeir,  Tag::kMember,
-                             Tag::kDentry, Tag::kInode, Tag::kInline, Tag::kXattr, Tag::kBlock};
-  const std::optional<Ino> home = keys::HomeOfPk(pk);
-  if (home.value_or(0) == 0 || ck.empty() ||
-      !std::ranges::contains(kOfTree, static_cast<Tag>(ck.front()))) {
-    return std::nullopt;
-  }
-  Subject subject{.home = *home, .ck = ck};
-  if (!subject.is_entry()) {
-    subject.owner = subject.tag() < Tag::kDentry ? *home : keys::ParseOwner(ck).value_or(*home);
-  }
-  return subject;
+  return SubjectInHome(keys::HomeOfPk(pk).value_or(0), ck);
 }
 
 Subject ParseSubject(ByteView subject) {
@@ -160,7 +162,7 @@ Subject ParseSubject(ByteView subject) {
   }
   const Ino home = NumberAt(subject, kTableBytes);
   const ByteView ck = subject.substr(0, subject.size() - 1).substr(kTableBytes + kNumberBytes);
-  return SubjectOfItem(keys::DirectoryPk(home), ck).value_or(Subject{.home = kRootIno, .ck = ck});
+  return SubjectInHome(home, ck).value_or(Subject{.home = kRootIno, .ck = ck});
 }
 
 // ---- Values ----

@@ -3,12 +3,12 @@
 namespace kvfs::fs::history {
 namespace {
 
-std::set<Bytes> FirstNamesBelow(const std::set<Bytes>& paths, const Bytes& directory) {
+std::set<Bytes> FirstNamesBelow(const std::flat_set<Bytes>& paths, const Bytes& directory) {
   const Bytes prefix = directory + "/";
   std::set<Bytes> names;
   for (auto path = paths.lower_bound(prefix); path != paths.end() && path->starts_with(prefix);) {
     const size_t slash = path->find('/', prefix.size());
-    names.insert(path->substr(0, slash).substr(prefix.size()));
+    names.emplace_hint(names.end(), ByteView(*path).substr(0, slash).substr(prefix.size()));
     if (slash == Bytes::npos) {
       ++path;
     } else {

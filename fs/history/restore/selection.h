@@ -1,6 +1,7 @@
 // Selection: the paths to which an undo confines a rewind. Pure.
 #pragma once
 
+#include <flat_set>
 #include <set>
 
 #include "fs/history/moments/moments.pb.h"
@@ -23,9 +24,9 @@ class Selection {
   std::set<Bytes> MovedNamesIn(const Bytes& directory) const;
 
  private:
-  std::set<Bytes> paths_;
-  std::set<Bytes> moved_;
-  std::set<Bytes> contested_;
+  std::flat_set<Bytes> paths_;
+  std::flat_set<Bytes> moved_;
+  std::flat_set<Bytes> contested_;
 };
 
 }  // namespace kvfs::fs::history
