@@ -17,7 +17,7 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
                  "evict",   "history",  "import",  "invite",  "local",   "machines",
                  "missing", "mount",    "pause",   "pin",     "rebuild", "resume",
                  "rewind",  "snapshot", "sync",    "tokens",  "tunnel",  "ui",
-                 "umount",  "unpin",    "resolve", "space",   "undo"})) {
+                 "umount",  "unpin",    "resolve", "space",   "undo",    "vault"})) {
     return "kvfs";
   }
   if (is_one_of({"abort",          "apply",   "backup",  "backups",    "bench",     "checkpoint",
