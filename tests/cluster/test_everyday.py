@@ -131,6 +131,7 @@ class Machines(unittest.TestCase):
         self.machines.separate()
         self.machines.shell(1, "", "echo 1 > unsent")
         eventually(lambda: self.assertRegex(self.machines.shell(1, "", "kvfs space"), "B  kvfs remove "))
+        self.assertIn("2: not checked, because it is offline", self.machines.shell(1, "", "kvfs scrub", code=2))
         for log in self.machines.data(1).glob("[0-9]*.log"):
             self.machines.run(1, "kvfs-admin", "engine", "dump", log)
 

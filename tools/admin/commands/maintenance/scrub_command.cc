@@ -116,7 +116,8 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
   KVFS_ASSIGN_OR_RETURN(const auto nodes, AskEveryNode(asker.get(), who));
   json lines = json::array();
   size_t problems = 0;
-  const std::string noun = ProgramName() == "kvfs" ? "machine " : "node ";
+  const bool is_for_person = ProgramName() == "kvfs";
+  const std::string noun = is_for_person ? "machine " : "node ";
   for (const NodeAnswer& node : nodes) {
     if (node.node < from.node) {
       continue;
@@ -149,7 +150,10 @@ Result<int> ScrubCommand(const AdminFlags& flags, const ScrubFlags& scrub) {
     const ops::ScrubFindings findings = ops::ClassifyScrub(items, files);
     lines.push_back(ScrubJson(node.node, findings, items));
     problems += findings.problems.size();
-    if (!flags.json) {
+    const bool is_absent = node.response.status().code() == Code::kUnavailable;
+    if (!flags.json && is_for_person && is_absent) {
+      PrintLine(name + ": not checked, because it is offline");
+    } else if (!flags.json) {
       PrintScrub(name, lines.back());
     }
   }
