@@ -35,7 +35,7 @@ class Conflicts(unittest.TestCase):
         return said
 
     def items(self, directory):
-        return json.loads(self.on(f"kvfs conflicts {directory} --json"))["items"]
+        return json.loads(self.machines.shell(1, "", f"kvfs conflicts {directory} --json"))["items"]
 
     def test_list_has_paths_to_paste_and_one_line_for_a_repository_or_database(self):
         lines = self.on("kvfs conflicts listed").partition("To settle")[0].splitlines()
@@ -56,6 +56,7 @@ class Conflicts(unittest.TestCase):
         wanted = "1\n2\n3\n4 by 1\n5\n6\n7\n8 by 2\n9\n"
         self.assertEqual(self.on("kvfs resolve merged/apart --merge --print"), wanted)
         self.assertIn("+8 by 2", self.on("kvfs resolve merged/apart --diff"))
+        self.assertIn("is not a command", self.on("kvfs resolve --merge merged/apart merged/same", code=1))
         planned = json.loads(self.on("kvfs resolve merged --merge --dry-run --json", code=2))
         self.assertEqual(len(self.items("merged")), 3)
         done = json.loads(self.on("kvfs resolve merged --merge --json", code=2))
@@ -130,6 +131,7 @@ class Machines(unittest.TestCase):
         self.machines.separate()
         self.machines.shell(1, "", "echo 1 > unsent")
         eventually(lambda: self.assertRegex(self.machines.shell(1, "", "kvfs space"), "B  kvfs remove "))
+        self.assertIn("2: not checked, because it is offline", self.machines.shell(1, "", "kvfs scrub", code=2))
         for log in self.machines.data(1).glob("[0-9]*.log"):
             self.machines.run(1, "kvfs-admin", "engine", "dump", log)
 

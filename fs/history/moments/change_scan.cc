@@ -1,8 +1,10 @@
 #include "fs/history/moments/change_scan.h"
 
 #include <algorithm>
+#include <deque>
 #include <iterator>
 #include <map>
+#include <tuple>
 #include <utility>
 
 namespace kvfs::fs::moments {
@@ -23,16 +25,28 @@ class ChangeScanner {
       return Status::Ok();  // no moment has the state before it
     }
     const pb::Moment& moment = *std::prev(next);
-    const int64_t begin = row.wall_until != 0
-                              ? row.wall_until
-                              : moment.wall_since() + moment.until() - moment.since();
-    Change change{.time = {.author = row.author, .tag = moment.tag(), .begin = begin, .end = begin},
-                  .row_tag = row.tag};
-    return subject.is_entry() ? AddName(subject, row, std::move(change))
-                              : AddInode(subject, row, std::move(change));
+    const auto change_from = [&](const Origin& origin) {
+      const int64_t begin = origin.wall_until != 0
+                                ? origin.wall_until
+                                : moment.wall_since() + moment.until() - moment.since();
+      return Change{.time = {.author = origin.author,
+                             .tag = moment.tag(),
+                             .begin = begin,
+                             .end = begin,
+                             .resumed_at = origin.resumed_at},
+                    .row_tag = row.tag};
+    };
+    const auto add = subject.is_entry() ? &ChangeScanner::AddName : &ChangeScanner::AddInode;
+    KVFS_RETURN_IF_ERROR((this->*add)(subject, row, change_from(row.first)));
+    if (!row.later.has_value()) {
+      return Status::Ok();
+    }
+    const bool is_of_new_file = subject.is_record() && !row.saved.has_value();
+    return is_of_new_file ? AddSaveOfNewFile(subject, change_from(*row.later))
+                          : (this->*add)(subject, row, change_from(*row.later));
   }
 
-  std::vector<Change>& changes() { return changes_; }
+  std::deque<Change>& changes() { return changes_; }
 
  private:
   Status AddName(const Subject& subject, const Row& row, Change change) {
@@ -77,6 +91,16 @@ class ChangeScanner {
     return Status::Ok();
   }
 
+  Status AddSaveOfNewFile(const Subject& subject, Change change) {
+    change.before = {.ino = subject.owner, .home = subject.home};
+    KVFS_ASSIGN_OR_RETURN(const auto after, RecordAfter(*rows_, change));
+    if (after.has_value() && after->has_sole_link()) {
+      change.place = PlaceOfLink(after->sole_link());
+      changes_.push_back(std::move(change));
+    }
+    return Status::Ok();
+  }
+
   Status AddForEachLink(const Change& change) {
     KVFS_ASSIGN_OR_RETURN(const std::vector<pb::Link> links, rows_->PresentLinks(change.before));
     for (const pb::Link& link : links) {
@@ -87,8 +111,24 @@ class ChangeScanner {
 
   const Rows* const rows_;
   const std::span<const pb::Moment> moments_;
-  std::vector<Change> changes_;
+  std::deque<Change> changes_;
 };
+
+// Changes are large, so each is moved only once.
+std::vector<Change> SortChanges(std::deque<Change> changes) {
+  std::vector<std::tuple<int64_t, int64_t, size_t>> order;  // tag, begin and index
+  order.reserve(changes.size());
+  for (const Change& change : changes) {
+    order.emplace_back(change.time.tag, change.time.begin, order.size());
+  }
+  std::ranges::sort(order);
+  std::vector<Change> sorted;
+  sorted.reserve(changes.size());
+  for (const auto& [tag, begin, index] : order) {
+    sorted.push_back(std::move(changes[index]));
+  }
+  return sorted;
+}
 
 void FindSources(std::vector<Change>* changes) {
   std::map<std::pair<int64_t, Place>, size_t> moves;  // by tag and destination
@@ -96,6 +136,9 @@ void FindSources(std::vector<Change>* changes) {
     if (const Change& change = (*changes)[i]; change.moved_to.has_value()) {
       moves[{change.time.tag, *change.moved_to}] = i;
     }
+  }
+  if (moves.empty()) {
+    return;
   }
   for (Change& change : *changes) {
     if (const auto move = moves.find({change.time.tag, change.place}); move != moves.end()) {
@@ -118,10 +161,7 @@ Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Mo
     return true;
   };
   KVFS_RETURN_IF_ERROR(rows.VisitItems(visit));
-  std::vector<Change> changes = std::move(scanner.changes());
-  std::ranges::stable_sort(changes, {}, [](const Change& change) {
-    return std::pair(change.time.tag, change.time.begin);
-  });
+  std::vector<Change> changes = SortChanges(std::move(scanner.changes()));
   FindSources(&changes);
   return changes;
 }
