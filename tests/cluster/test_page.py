@@ -102,7 +102,7 @@ class Actions(unittest.TestCase):
         self.page.press("--caf")
         self.page.wait("#view pre", "<i>first")
         self.page.wait("#view", "Earlier versions")
-        self.page.press("Restore all of this")
+        self.page.press("Restore this directory")
         self.page.confirm("Restore", "restore 1 item", outcome="Restored 1 item")
         self.assertEqual((past / NOT_UTF8).read_text(), "<i>first")
         self.assertEqual(sorted(os.listdir(past)), [NOT_UTF8, "later"])
@@ -124,7 +124,10 @@ class Actions(unittest.TestCase):
             self.page.press(label, within, having)
 
         (folder / "list").write_text("a\nb\nc\nd\ne\n")
+        (folder / "draft").write_text("first")
         with machines.apart():
+            machines.path(1, "draft").unlink()
+            (folder / "draft").write_text("second")
             for machine, text in ((1, "A\nb\nc\nd\ne\n"), (2, "a\nb\nc\nd\nE\n")):
                 machines.path(machine, "list").write_text(text)
                 machines.path(machine, "logo.svg").write_text(PICTURE.format(machine * 10))
@@ -138,9 +141,19 @@ class Actions(unittest.TestCase):
         self.assertEqual(self.page.each("main i, main b b"), [])
         loser = next(folder.glob(f"{MARKUP}.conflict-*"))
         content = loser.read_text()
+        (folder / MARKUP).write_text("an edit that the page has not shown\n")
+        self.page.press("Keep this version", ".side", loser.name)
+        self.page.confirm("Keep this version", "remove", outcome="has changed since it was shown")
+        self.page.press("Close", "dialog")
+        self.page.wait("details[open] pre", "an edit that")
+        self.assertTrue(loser.exists())
         self.page.press("Keep this version", ".side", loser.name)
         self.page.confirm("Keep this version", "remove", loser.name, outcome="Settled 1 conflict")
         self.assertEqual(((folder / MARKUP).read_text(), loser.exists()), (content, False))
+
+        choose("draft", "Dismiss")
+        self.page.confirm("Dismiss", "no file will change", outcome="Settled 1 conflict")
+        self.assertEqual((folder / "draft").read_text(), "second")
 
         choose("list", "Merge")
         self.page.confirm("Merge", "A\nb\nc\nd\nE\n", outcome="Settled 1 conflict")
@@ -208,6 +221,8 @@ class Actions(unittest.TestCase):
         self.page.open("machines", folder)
         (folder / "large").write_bytes(os.urandom(8 << 20))
         self.page.wait(".transfer", "Sending large", "of 8.0 MiB left")
+        self.page.open("machines", machines.path(1))
+        self.page.wait(".transfer", "Receiving")
 
     def test_new_folder_appears_and_a_machine_is_invited_and_removed(self):
         second, guest = machines.base / "second", machines.base / "guest"
@@ -269,6 +284,11 @@ class Actions(unittest.TestCase):
 
 
 class Guards(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.outside = machines.base / "outside"
+        cls.outside.write_text("private")
+
     def test_reading_needs_the_secret_and_the_user(self):
         for route in ("", "main.js", "folders", "overview.json", f"list?{query(path=folder)}"):
             self.assertEqual(server.send("GET", server.root + route).status, 200, route)
@@ -293,11 +313,9 @@ class Guards(unittest.TestCase):
         self.assertTrue((machines.data(2) / "paused").exists())
 
     def test_paths_stay_in_the_folder(self):
-        outside = machines.base / "outside"
-        outside.write_text("private")
-        (folder / "to-file").symlink_to(outside)
+        (folder / "to-file").symlink_to(self.outside)
         (folder / "to-directory").symlink_to(machines.base)
-        for path in (outside, f"{folder}/../../outside", folder / "to-file", folder / "to-directory",
+        for path in (self.outside, f"{folder}/../../outside", folder / "to-file", folder / "to-directory",
                      folder / "to-directory/outside", f"{folder}/to-file\0", f"{folder}x", "--help", ""):
             for response in (server.get("file", path=path), server.get("list", path=path),
                              server.post("run/evict", path=path)):

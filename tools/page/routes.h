@@ -4,9 +4,8 @@
 //   folders              the mount points of the user's folders
 //   list?path=           a directory (listing.h)
 //   file?path=&at=       a file's content (download.h)
-//   run/NAME?path=       a command (command_table.h), also with `value` and `dry_run`. One that
-//   makes
-//                        changes needs POST.
+//   run/NAME?path=       a command (command_table.h), also with `value` and `dry_run`.
+//                        One that makes changes needs POST.
 //   ring                 the operator's page of the first folder, and what that loads
 //
 // The JSON of `folders`, `list` and `run` is Latin1Json().

@@ -10,12 +10,14 @@ import { undo } from "./rewind.js";
 const GROUPS_PER_PAGE = 20;
 const CHANGES_PER_GROUP = 5;
 const VERB_CLASSES = { created: "good", deleted: "bad" };
+const VIEW_OF_TYPE = { directory: "files", file: "file" };
 
 function changeRow(folder, group, change) {
-  const view = change.type === "directory" ? "files" : "file";
+  const view = VIEW_OF_TYPE[change.type];
+  const path = (change.to ?? change.path).replace(/\/$/, "");  // the folder itself has a slash
   const at = change.change === "deleted" ? group.before : "";
-  const target = link({ view, folder, path: change.to ?? change.path, at },
-    name(relativeTo(folder, change.to ?? change.path)), change.type === "directory" && "/");
+  const label = [name(relativeTo(folder, path)), change.type === "directory" && "/"];
+  const target = view ? link({ view, folder, path, at }, label) : label;
   return h("li",
     h(`span.verb.${VERB_CLASSES[change.change] ?? "soft"}`, change.change),
     change.to && [name(relativeTo(folder, change.path)), " → "],

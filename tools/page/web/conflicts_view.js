@@ -10,20 +10,43 @@ import { baseName, relativeTo } from "./names.js";
 const ROWS_PER_PAGE = 50;
 const MAX_COMPARED_BYTES = 1024 * 1024;
 
-const CHOICES = {
-  "keep": ["Keep this version", "The file will have this version's content, and the other versions will be removed."],
-  "keep-both": ["Keep both", "Nothing will be removed. Each copy stays as an ordinary file."],
-  "merge": ["Merge", "Where the changes do not overlap, the file will have those of both sides."],
-  "newest": ["Keep the newest", "The version that has the file's name will stay, and the copies will be removed."],
-  "git": ["Keep both in git", "The other side's commits will get refs of their own, which you can merge with git."],
+const KEEP = {
+  command: "keep",
+  label: "Keep this version",
+  effect: "The file will have this version's content, and the other versions will be removed.",
+  dropsVersions: true,
+};
+const NEWEST = {
+  command: "newest",
+  label: "Keep the newest",
+  effect: "The version that has the file's name will stay, and the copies will be removed.",
+  dropsVersions: true,
+};
+const KEEP_BOTH = {
+  command: "keep-both",
+  label: "Keep both",
+  effect: "Nothing will be removed. Each copy stays as an ordinary file.",
+};
+const DISMISS = { command: "keep-both", label: "Dismiss", effect: "It will leave this list, and no file will change." };
+const MERGE = {
+  command: "merge",
+  label: "Merge",
+  effect: "Where the changes do not overlap, the file will have those of both sides.",
+};
+const GIT = {
+  command: "git",
+  label: "Keep both in git",
+  effect: "The other side's commits will get refs of their own, which you can merge with git.",
 };
 
 const KINDS = {
   "content": "changed on both sides",
   "name": "created on both sides",
-  "edit-and-delete": "changed on one side, deleted on the other",
-  "moved-twice": "moved to two places",
-  "xattr": "attributes set on both sides",
+  "directories": "created on both sides; it has the entries of both",
+  "edit-and-delete": "changed on one side and deleted on the other; it was kept",
+  "moved-twice": "moved on both sides; the later move counts",
+  "rescued": "its place was gone, so it was put here",
+  "xattr": "an attribute was set on both sides; the later value counts",
 };
 
 function leftList(folder, result) {
@@ -31,11 +54,14 @@ function leftList(folder, result) {
     h("li", h("span.verb.warn", "leave"), name(relativeTo(folder, one.path)), h("span.soft", ` ${one.reason}`)));
 }
 
-/** `result` is a function that gives elements which show the outcome. */
-function resolve(folder, choice, path, result = () => null) {
-  const [label, effect] = CHOICES[choice];
+/**
+ * `result()` gives elements that show the outcome.
+ * `isAsShown()` tells whether the versions are still those that the person has compared.
+ */
+function resolve(folder, { command, label, effect, dropsVersions }, path, { result, isAsShown } = {}) {
+  let plan;
   async function explain() {
-    const { json: plan } = await dryRun(choice, path);
+    plan = (await dryRun(command, path)).json;
     if (plan.resolved.length === 0) {
       return { content: [h("p", "Nothing can be settled this way."), leftList(folder, plan)], isPossible: false };
     }
@@ -45,47 +71,60 @@ function resolve(folder, choice, path, result = () => null) {
         h("p", `This will settle ${plural(plan.resolved.length, "conflict")}. ${effect}`),
         shortList(removed, (copy) => h("li", h("span.verb.bad", "remove"), name(relativeTo(folder, copy)))),
         leftList(folder, plan),
-        await result(),
+        await result?.(),
       ],
     };
   }
+  async function hasChanged() {
+    const { json: latest } = await dryRun(command, path);
+    return JSON.stringify(latest) !== JSON.stringify(plan) || (await isAsShown?.()) === false;
+  }
   async function perform() {
-    const { json: done } = await act(choice, path);
+    if (dropsVersions && await hasChanged()) {
+      throw new Error("This has changed since it was shown, so nothing was done. Look at it again.");
+    }
+    const { json: done } = await act(command, path);
     const summary = `Settled ${plural(done.resolved.length, "conflict")}.`;
     return done.left.length === 0 ? summary : [h("p", summary), leftList(folder, done)];
   }
   confirmAction({ title: `${label}: ${relativeTo(folder, path)}`, label, explain, perform });
 }
 
-function sideCard(folder, item, side, index) {
+function sideCard(folder, item, side, index, isAsShown) {
   const machine = side.machine || "an unknown machine";
   return h("div.side",
     h("p", h("b", name(machine)), item.type === "file" && h(`span.badge.${index === 0 ? "good" : "bad"}`, index === 0 ? "+" : "−")),
     h("p.soft", `${when(side.time)} · ${size(side.size)}`),
     h("p.soft", link({ view: "file", folder, path: side.path }, name(baseName(side.path)))),
     isPicture(side.path) && picture(side.path),
-    item.type !== "other" && button("Keep this version", () => resolve(folder, "keep", side.path), machine));
+    button(KEEP.label, () => resolve(folder, KEEP, side.path, { isAsShown }), machine));
 }
 
-async function differences(path) {
-  const { text } = await look("diff", path);
+const readDiff = async (path) => (await look("diff", path)).text;
+
+function differences(text) {
   // The first two lines repeat the names of the sides.
   return text ? diffBlock(text.replace(/^--- .*\n\+\+\+ .*\n/, "")) : h("p.soft", "The versions have the same content.");
 }
 
 function comparison(folder, item) {
-  const choose = (choice, result) => button(CHOICES[choice][0], () => resolve(folder, choice, item.path, result), baseName(item.path));
+  const choose = (choice, result) => button(choice.label, () => resolve(folder, choice, item.path, { result }), baseName(item.path));
   if (item.type === "repository") {
-    return h("div.bar", h("p.grow.soft", "A git repository is settled as a whole."), choose("git"));
+    return h("div.bar", h("p.grow.soft", "A git repository is settled as a whole."), choose(GIT));
+  }
+  if (item.type === "other") {
+    return h("div.bar", h("p.grow.soft", "There is no second version to choose."), choose(DISMISS));
   }
   const mayBeText = item.type === "file" && !isPicture(item.path);
   const isCompared = mayBeText && item.sides.every((side) => side.size <= MAX_COMPARED_BYTES);
   const merged = async () => isCompared && [h("h3", "The merged file"), textBlock((await look("merged", item.path)).text)];
+  const diff = isCompared && readDiff(item.path);
+  const isAsShown = async () => !isCompared || await diff === await readDiff(item.path);
   return [
-    h("div.sides", item.sides.map((side, index) => sideCard(folder, item, side, index))),
-    isCompared && whenReady(differences(item.path)),
+    h("div.sides", item.sides.map((side, index) => sideCard(folder, item, side, index, isAsShown))),
+    isCompared && whenReady(diff.then(differences)),
     mayBeText && !isCompared && h("p.soft", "These versions are too large to compare here."),
-    h("div.bar", mayBeText && choose("merge", merged), choose("keep-both")),
+    h("div.bar", mayBeText && choose(MERGE, merged), choose(KEEP_BOTH)),
   ];
 }
 
@@ -118,11 +157,11 @@ export function conflictsView({ folder }) {
     if (items.length === 1) {
       rows.values().next().value.firstChild.open = true;
     }
-    const forAll = (choice) => button(CHOICES[choice][0], () => resolve(folder, choice, folder), "all conflicts");
+    const forAll = (choice) => button(choice.label, () => resolve(folder, choice, folder), "all conflicts");
     fill(element,
       items.length > 1 && h("div.bar",
         h("p.grow.soft", `For all ${hasMore ? "of more than " : ""}${plural(items.length, "conflict")}:`),
-        ["merge", "keep-both", "newest"].map(forAll)),
+        [MERGE, KEEP_BOTH, NEWEST].map(forAll)),
       h("ul.card", [...rows.values()]),
       items.length > shownCount && button("Show more", showMore));
   }
@@ -137,6 +176,9 @@ export function conflictsView({ folder }) {
       listing = (await look("conflicts", folder)).json;
       knownConflicts = status.conflicts;
       show();
+    }
+    if (isStale && element.isConnected) {
+      element.querySelectorAll("details[open]").forEach((row) => row.ontoggle());  // compares anew
     }
   }
 

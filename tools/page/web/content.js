@@ -45,7 +45,9 @@ export async function preview(path, at) {
 
 /** Colours the output of `diff -u`. */
 export function diffBlock(diff) {
-  const lines = diff.replace(/\n$/, "").split("\n");
+  // A carriage return is worth showing only if some lines lack it.
+  const isAllCrLf = !/^[ +-][^\r\n]*\n/m.test(diff);
+  const lines = diff.replace(/\n$/, "").split("\n").map((line) => (isAllCrLf ? line.replace(/\r$/, "") : line));
   const kinds = { "+": "ins", "-": "del", "@": "span.soft" };
   const block = set(h("pre"), { tabIndex: 0 });
   for (const line of lines.slice(0, MAX_DIFF_LINES)) {

@@ -5,6 +5,10 @@ import { printable } from "./names.js";
 
 const NOTICE_MILLIS = 6000;
 let noticeTimer;
+let actionsUnderWay = 0;
+
+/** The event "acted" follows the end of each action. */
+export const isActing = () => actionsUnderWay > 0;
 
 export function announce(text) {
   const notice = document.getElementById("notice");
@@ -37,8 +41,10 @@ export async function confirmAction({ title, label, isDangerous = false, explain
   async function run() {
     set(confirm, { textContent: "Working…", disabled: true });
     cancel.disabled = true;
+    actionsUnderWay += 1;
     dialog.oncancel = (event) => event.preventDefault();
     const outcome = await perform().catch(errorText);
+    actionsUnderWay -= 1;
     dialog.oncancel = null;
     if (typeof outcome === "string") {
       dialog.close();

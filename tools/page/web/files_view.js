@@ -38,14 +38,14 @@ function timeChooser(place) {
   return set(h("form.bar", input, h("button", "Show this time")), { onsubmit });
 }
 
-function heading(place, status) {
+function heading(place, status, restoreLabel) {
   const { folder, path, at } = place;
   return [
     h("div.bar", breadcrumbs(place), status.history && timeChooser(place)),
     at && h("div.card", h("div.bar",
       h("p.grow.warn", `As it was ${when(at)}`),
       link({ ...place, at: "" }, "Back to now"),
-      button("Restore all of this", () => restore(folder, path, at)))),
+      button(restoreLabel, () => restore(folder, path, at)))),
   ];
 }
 
@@ -83,7 +83,7 @@ export function filesView(place, firstStatus) {
   const filter = set(h("input"), { type: "search", placeholder: "Filter by name", ariaLabel: "Filter by name" });
   const list = h("ul.card.dense");
   const footer = h("div.stack");
-  const element = h("div.stack", heading(place, firstStatus), filter, list, footer);
+  const element = h("div.stack", heading(place, firstStatus, "Restore this directory"), filter, list, footer);
   let status = firstStatus;
   let latestRequest = 0;
   let typingTimer;
@@ -136,7 +136,7 @@ async function versionList({ folder, path }) {
 export function fileView(place, status) {
   const details = h("div.stack");
   const download = set(downloadLink(place.path, place.at), { ariaLabel: printable(`Download ${baseName(place.path)}`) });
-  const element = h("div.stack", heading(place, status), h("div.bar", download), details);
+  const element = h("div.stack", heading(place, status, "Restore this version"), h("div.bar", download), details);
   function refresh(_, isStale) {
     if (isStale) {
       fill(details, whenReady(preview(place.path, place.at)), status.history && whenReady(versionList(place)));

@@ -54,16 +54,18 @@ function remove(folder, machine) {
   confirmAction({ title: `Remove ${machine.name}?`, label: "Remove", isDangerous: true, explain, perform });
 }
 
+// The size of a file that is being received is not known yet, and its name may not be either.
 function transferRow(folder, transfer) {
-  const done = transfer.size > 0 ? 1 - transfer.left_bytes / transfer.size : 0;
+  const hasSize = transfer.size !== null;
   const facts = [
-    `${size(transfer.left_bytes)} of ${size(transfer.size)} left`,
+    hasSize && `${size(transfer.left_bytes)} of ${size(transfer.size)} left`,
     transfer.bytes_per_second > 0 && `${size(transfer.bytes_per_second)}/s`,
     transfer.seconds_left !== null && `about ${duration(transfer.seconds_left)}`,
   ];
   return h("div.transfer",
-    h("p", transfer.direction === "sending" ? "Sending " : "Receiving ", name(relativeTo(folder, transfer.path))),
-    set(h("progress"), { value: done, ariaLabel: "Progress" }),
+    h("p", transfer.direction === "sending" ? "Sending " : "Receiving ",
+      transfer.path === null ? "a file" : name(relativeTo(folder, transfer.path))),
+    hasSize && set(h("progress"), { value: 1 - transfer.left_bytes / transfer.size, ariaLabel: "Progress" }),
     h("p.soft", facts.filter(Boolean).join(" · ")));
 }
 

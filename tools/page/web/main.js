@@ -6,6 +6,7 @@
 import { listFolders, look } from "./api.js";
 import { changesView } from "./changes_view.js";
 import { conflictsView } from "./conflicts_view.js";
+import { isActing } from "./dialog.js";
 import { fill, h } from "./dom.js";
 import { filesView, fileView } from "./files_view.js";
 import { showFrame } from "./frame.js";
@@ -83,12 +84,13 @@ async function refreshVisit(current) {
   }
 }
 
-// A hidden page asks for nothing, so that the machines can become idle.
+// A hidden page asks for nothing, so that the machines can become idle. Nor does it during an action:
+// a first invitation remounts the folder, which a request would keep busy.
 async function refresh() {
   const round = ++latestRound;
   const current = visit;
   clearTimeout(timer);
-  if (document.hidden) {
+  if (document.hidden || isActing()) {
     return;
   }
   const error = await refreshVisit(current).catch((failure) => failure);
