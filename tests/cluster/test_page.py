@@ -252,6 +252,11 @@ class Actions(unittest.TestCase):
         self.page.wait("dialog label")
         self.page.each("dialog input", "e.checked = true")
         self.page.confirm("Remove", "no more changes", outcome="revoked its key")
+        self.page.press("Close", "dialog")
+
+        vault = machines.base / "vault"
+        machines.run(2, "kvfs", "vault", "add", "--phrase-file", f"{vault}.phrase", vault, second)
+        self.page.wait("#view li", str(vault), "was last there")
         for mountpoint in (guest, second):
             machines.run(2, "kvfs", "umount", mountpoint)
 

@@ -3,7 +3,7 @@
 import { act } from "./api.js";
 import { announce, confirmAction } from "./dialog.js";
 import { button, fillIfChanged, h, name, set, textBlock } from "./dom.js";
-import { duration, plural, size } from "./format.js";
+import { duration, size, when } from "./format.js";
 import { baseName, relativeTo } from "./names.js";
 
 function checkbox(text) {
@@ -81,10 +81,12 @@ function machineRow(folder, machine) {
 }
 
 function vaultRow(vault) {
+  const visitRow = (machine) => h("li.soft", name(machine.name),
+    machine.last_visit_millis > 0 ? ` was last there ${when(machine.last_visit_millis)}` : " has not been there yet");
   return h("li",
     h("p", h("b", name(vault.place))),
-    h("p", vault.summary),
-    h("p.soft", `Used by ${plural(vault.machines.length, "machine")}`));
+    h(vault.problem ? "p.warn" : "p", vault.summary),
+    h("ul", vault.machines.map(visitRow)));
 }
 
 export function machinesView({ folder, hasRing }) {
@@ -94,8 +96,7 @@ export function machinesView({ folder, hasRing }) {
     status.machines.length > 0
       ? h("ul.card", status.machines.map((machine) => machineRow(folder, machine)))
       : h("p.card.empty", "This folder is only on this machine."),
-    status.vaults?.length > 0 && h("h2", "Vaults"),
-    status.vaults?.length > 0 && h("ul.card", status.vaults.map(vaultRow)),
+    status.vaults.length > 0 && [h("h2", "Vaults"), h("ul.card", status.vaults.map(vaultRow))],
     hasRing && h("p.soft", set(h("a", "Details for operators"), { href: "ring" })),
   ];
   const refresh = ({ kind, machines, vaults }) => fillIfChanged(element, { kind, machines, vaults }, build);
