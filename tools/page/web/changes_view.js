@@ -18,10 +18,9 @@ function changeRow(folder, group, change) {
   const at = change.change === "deleted" ? group.before : "";
   const label = [name(relativeTo(folder, path)), change.type === "directory" && "/"];
   const target = view ? link({ view, folder, path, at }, label) : label;
-  return h("li",
+  return h("li.change",
     h(`span.verb.${VERB_CLASSES[change.change] ?? "soft"}`, change.change),
-    change.to && [name(relativeTo(folder, change.path)), " → "],
-    target);
+    h("span", change.to && [name(relativeTo(folder, change.path)), " → "], target));
 }
 
 function groupRow(folder, group) {
@@ -32,8 +31,9 @@ function groupRow(folder, group) {
       h("p", h("b", name(group.machine)), h("span.soft", ` ${when(group.last)}`)),
       h("ul", shown.map((change) => changeRow(folder, group, change))),
       rest > 0 && h("p.soft", `and ${plural(rest, "other change")}`)),
-    h("span.soft", link({ view: "files", folder, at: group.before }, "Files before this")),
-    button("Undo", () => undo(folder, group), `${group.machine}, ${when(group.last)}`));
+    h("div.bar",
+      h("span.soft", link({ view: "files", folder, at: group.before }, "Files before this")),
+      button("Undo", () => undo(folder, group), `${group.machine}, ${when(group.last)}`)));
 }
 
 export function changesView({ folder }) {

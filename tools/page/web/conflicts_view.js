@@ -41,7 +41,7 @@ const GIT = {
 
 const KINDS = {
   "content": "changed on both sides",
-  "name": "created on both sides",
+  "name": "changed on both sides",  // most editors save by creating a file
   "directories": "created on both sides; it has the entries of both",
   "edit-and-delete": "changed on one side and deleted on the other; it was kept",
   "moved-twice": "moved on both sides; the later move counts",
@@ -90,13 +90,14 @@ function resolve(folder, { command, label, effect, dropsVersions }, path, { resu
   confirmAction({ title: `${label}: ${relativeTo(folder, path)}`, label, explain, perform });
 }
 
-function sideCard(folder, item, side, index, isAsShown) {
+/** `sign` is that of the side's lines in the diff, if there is one. */
+function sideCard(folder, side, sign, isAsShown) {
   const machine = side.machine || "an unknown machine";
   return h("div.side",
-    h("p", h("b", name(machine)), item.type === "file" && h(`span.badge.${index === 0 ? "good" : "bad"}`, index === 0 ? "+" : "−")),
+    h("p", h("b", name(machine)), sign && h(sign === "+" ? "span.badge.good" : "span.badge.bad", sign)),
+    isPicture(side.path) && picture(side.path),
     h("p.soft", `${when(side.time)} · ${size(side.size)}`),
     h("p.soft", link({ view: "file", folder, path: side.path }, name(baseName(side.path)))),
-    isPicture(side.path) && picture(side.path),
     button(KEEP.label, () => resolve(folder, KEEP, side.path, { isAsShown }), machine));
 }
 
@@ -120,8 +121,9 @@ function comparison(folder, item) {
   const merged = async () => isCompared && [h("h3", "The merged file"), textBlock((await look("merged", item.path)).text)];
   const diff = isCompared && readDiff(item.path);
   const isAsShown = async () => !isCompared || await diff === await readDiff(item.path);
+  const signOf = (index) => isCompared && (index === 0 ? "+" : "−");
   return [
-    h("div.sides", item.sides.map((side, index) => sideCard(folder, item, side, index, isAsShown))),
+    h("div.sides", item.sides.map((side, index) => sideCard(folder, side, signOf(index), isAsShown))),
     isCompared && whenReady(diff.then(differences)),
     mayBeText && !isCompared && h("p.soft", "These versions are too large to compare here."),
     h("div.bar", mayBeText && choose(MERGE, merged), choose(KEEP_BOTH)),
@@ -160,8 +162,8 @@ export function conflictsView({ folder }) {
     const forAll = (choice) => button(choice.label, () => resolve(folder, choice, folder), "all conflicts");
     fill(element,
       items.length > 1 && h("div.bar",
-        h("p.grow.soft", `For all ${hasMore ? "of more than " : ""}${plural(items.length, "conflict")}:`),
-        [MERGE, KEEP_BOTH, NEWEST].map(forAll)),
+        h("p.grow.soft", `${plural(items.length, "conflict")}${hasMore ? " or more" : ""}. For all at once:`),
+        h("div.bar", [MERGE, KEEP_BOTH, NEWEST].map(forAll))),
       h("ul.card", [...rows.values()]),
       items.length > shownCount && button("Show more", showMore));
   }

@@ -51,7 +51,8 @@ export function diffBlock(diff) {
   const kinds = { "+": "ins", "-": "del", "@": "span.soft" };
   const block = set(h("pre"), { tabIndex: 0 });
   for (const line of lines.slice(0, MAX_DIFF_LINES)) {
-    block.append(set(h(kinds[line[0]] ?? "span"), { textContent: printable(line, "\t") }));
+    const spaced = line.replace(/^[ +-]/, "$& ");  // so that the sign is not read as part of the line
+    block.append(set(h(kinds[line[0]] ?? "span"), { textContent: printable(spaced, "\t") }));
   }
   return [block, lines.length > MAX_DIFF_LINES && h("p.soft", "This is only the beginning of the differences.")];
 }

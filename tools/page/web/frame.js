@@ -71,7 +71,7 @@ export function showFrame({ folder, view }, statuses, error) {
   const [colour, words] = stateOf(known);
   const canPause = status?.kind === "local-first";
   fillIfChanged(byId("header"), { folder, words, canPause }, () => h("div.bar",
-    h("div.grow", h("h1", name(baseName(folder))), h("p.soft", h(`span.dot.${colour}`, words), " · ", name(folder))),
+    h("div.grow", h("h1", name(baseName(folder))), h("p.soft.facts", h(`span.dot.${colour}`, words), name(folder))),
     canPause && pauseButton(folder, isPaused(status))));
 
   const problems = error ? [{ message: error.message.replaceAll("\n", " ") }] : status?.problems ?? [];

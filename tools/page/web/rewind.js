@@ -13,6 +13,14 @@ function failedSteps(folder, result) {
   result.failed);
 }
 
+/** Returns such as "restore 3 items and remove 1 item", without a part that is 0. */
+function countsText({ restored, removed }, restoreVerb, removeVerb) {
+  return [
+    (restored > 0 || removed === 0) && `${restoreVerb} ${plural(restored, "item")}`,
+    removed > 0 && `${removeVerb} ${plural(removed, "item")}`,
+  ].filter(Boolean).join(" and ");
+}
+
 function explainPlan(folder, plan) {
   const count = plan.restored + plan.removed;
   if (count === 0 && plan.is_complete) {
@@ -24,7 +32,7 @@ function explainPlan(folder, plan) {
     step.is_exact === false && h("span.soft", ` from ${when(step.since)}, the nearest version that was kept`));
   return {
     content: [
-      h("p", `This will restore ${plural(plan.restored, "item")} and remove ${plan.removed}`,
+      h("p", `This will ${countsText(plan, "restore", "remove")}`,
         plan.is_complete ? "." : ", and more that were not counted.", " You can undo it afterwards."),
       failedSteps(folder, plan),
       shortList(plan.steps.filter((step) => step.action !== "failed"), stepRow, count),
@@ -39,7 +47,7 @@ function confirmRewind({ title, label, command, folder, path, value }) {
     explain: async () => explainPlan(folder, (await dryRun(command, path, value)).json),
     async perform() {
       const { json: done, messages } = await act(command, path, value);
-      const summary = `Restored ${plural(done.restored, "item")} and removed ${done.removed}.`;
+      const summary = `${countsText(done, "restored", "removed").replace(/^r/, "R")}.`;
       if (done.failed === 0 && done.is_complete) {
         return summary;
       }

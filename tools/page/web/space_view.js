@@ -17,8 +17,10 @@ const PART_TITLES = {
 
 function largestRow(folder, part, one) {
   const canEvict = part.name === "cache" && one.name.startsWith(`${folder}/`);
+  // A person knows how to delete a file, and the pins have buttons of their own.
+  const showsCommand = !canEvict && part.name !== "files" && one.command;
   return h("li.bar",
-    h("div.grow", h("p", name(relativeTo(folder, one.name))), !canEvict && one.command && h("p.soft", h("code", one.command))),
+    h("div.grow", h("p", name(relativeTo(folder, one.name))), showsCommand && h("p.soft", h("code", one.command))),
     h("span.soft", size(one.bytes)),
     canEvict && cacheButton("evict", folder, one.name));
 }
