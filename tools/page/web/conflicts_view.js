@@ -3,7 +3,7 @@
 import { act, dryRun, look } from "./api.js";
 import { diffBlock, isPicture, picture } from "./content.js";
 import { confirmAction, shortList } from "./dialog.js";
-import { button, fill, h, link, name, textBlock, whenReady } from "./dom.js";
+import { button, fill, h, link, name, set, textBlock, whenReady } from "./dom.js";
 import { plural, size, when } from "./format.js";
 import { baseName, relativeTo } from "./names.js";
 
@@ -130,41 +130,43 @@ function comparison(folder, item) {
   ];
 }
 
-function conflictRow(folder, item) {
+function conflictRow(folder, item, isOpen) {
   const kind = item.type === "file" || item.type === "other" ? KINDS[item.kind] ?? item.kind : item.type;
   const body = h("div.stack");
   const details = h("details", h("summary", h("b", name(relativeTo(folder, item.path))), h("span.soft", ` ${kind}`)), body);
   // Nothing is read until a row is opened, since there may be a thousand.
   details.ontoggle = () => fill(body, details.open && comparison(folder, item));
-  return h("li", details);
+  return h("li", set(details, { open: isOpen }));
 }
 
 export function conflictsView({ folder }) {
   const element = h("div.stack");
   let listing = { items: [], has_more: false };
   let shownCount = ROWS_PER_PAGE;
-  let rows = new Map();  // by the item's JSON, so that an open row stays open
+  let rows = new Map();  // by path: the `row`, and the `json` of the item that it shows
   let knownConflicts;
+
+  // A row is built anew only if its item has changed, and stays open then.
+  function rowFor(item) {
+    const json = JSON.stringify(item);
+    const known = rows.get(item.path);
+    const isOpen = listing.items.length === 1 || (known?.row.firstChild.open ?? false);
+    return known?.json === json ? known : { json, row: conflictRow(folder, item, isOpen) };
+  }
 
   function show() {
     const { items, has_more: hasMore } = listing;
-    rows = new Map(items.slice(0, shownCount).map((item) => {
-      const key = JSON.stringify(item);
-      return [key, rows.get(key) ?? conflictRow(folder, item)];
-    }));
+    rows = new Map(items.slice(0, shownCount).map((item) => [item.path, rowFor(item)]));
     if (items.length === 0) {
       fill(element, h("p.card.empty", "No conflicts."));
       return;
-    }
-    if (items.length === 1) {
-      rows.values().next().value.firstChild.open = true;
     }
     const forAll = (choice) => button(choice.label, () => resolve(folder, choice, folder), "all conflicts");
     fill(element,
       items.length > 1 && h("div.bar",
         h("p.grow.soft", `${plural(items.length, "conflict")}${hasMore ? " or more" : ""}. For all at once:`),
         h("div.bar", [MERGE, KEEP_BOTH, NEWEST].map(forAll))),
-      h("ul.card", [...rows.values()]),
+      h("ul.card", [...rows.values()].map(({ row }) => row)),
       items.length > shownCount && button("Show more", showMore));
   }
 
