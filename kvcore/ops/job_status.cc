@@ -71,6 +71,13 @@ const char* AdviceFor(const env::JobState& job) {
   if (job.name == journal::kReceiveJob.name && job.last_error.code() == Code::kCorruption) {
     return "Run `kvfs status` on both machines; it names the one whose store is damaged.";
   }
+  if (job.name == "vault") {
+    return job.last_error.code() == Code::kNoSpace
+               ? "Make room at the vault's place; deleting files in the folder frees none. The "
+                 "upload then continues."
+               : "Until then the vault gets no changes from that machine; `kvfs sync` there tries "
+                 "again.";
+  }
   switch (job.last_error.code()) {
     case Code::kNoSpace:
       return "Free space on the full disk, or raise its capacity; the job then continues.";

@@ -172,6 +172,7 @@ class OneMachine(VaultCase):
         self.add()
         self.fill()
         self.assertIn("No space", self.kvfs(1, "sync", code=2))
+        eventually(lambda: self.assertIn("Make room", " ".join(self.kvfs(1, "status", code=2).split())))
         self.recover("--trial")
         harness.run(["mount", "-o", "remount,size=30M", self.disk])
         wait_for("the upload", lambda: self.vault()["behind_changes"] == 0, 90)
@@ -286,6 +287,26 @@ class NeverTogether(VaultCase):
         self.assertIn("removed this machine", self.kvfs(2, "sync", code=2))
         self.assertFalse(self.m.path(2, "secret").exists())
         self.assert_recovers()
+
+
+class Rebuilt(VaultCase):
+    count = 2
+
+    def test_status_warns_until_the_vault_is_added_again(self):
+        self.fill()
+        self.add(2)
+        self.m.converge()
+        peers = self.m.data(2) / "kvfs.peers"
+        wait_for("the list of peers", lambda: peers.exists() and "=" in peers.read_text())
+        self.assertIn(f"kvfs vault add {self.place}", self.kvfs(2, "rebuild"))
+        before = self.files()
+        self.m.shell(2, "", "echo later > later")
+        self.assertIn("since `kvfs rebuild`", self.kvfs(2, "sync", code=2))
+        eventually(lambda: self.assertIn("since `kvfs rebuild`", self.kvfs(2, "status", code=2)))
+        self.assertEqual(self.files(), before)
+        self.assertIn("phrase stays the same", self.add(2))
+        self.m.converge()
+        self.assert_recovers(2)
 
 
 class Thin(VaultCase):

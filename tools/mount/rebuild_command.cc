@@ -13,6 +13,7 @@
 #include "tools/common/cli/time_input.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 #include "tools/kvfsd/damaged_store.h"
 #include "tools/mount/folder/folder_swap.h"
 #include "tools/mount/folder/store_rescue.h"
@@ -111,6 +112,17 @@ void PrintLoss(const UnsentLoss& loss) {
   if (!loss.lost.empty()) {
     PrintLine("a lost file is missing, unreadable, or back at its earlier version");
   }
+}
+
+Status RemindOfVaults(const MountPlaces& places) {
+  ops::AdminRequest request;
+  request.mutable_journal();
+  KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(places.data_directory, request));
+  for (const admin::VaultStatus& vault : response.journal().vaults()) {
+    PrintLine("a vault gets no changes until you run `kvfs vault add " + ShellWord(vault.place()) +
+              " " + ShellWord(places.mountpoint) + "`");
+  }
+  return Status::Ok();
 }
 
 class Rebuilding {
@@ -281,7 +293,7 @@ Status Rebuild(const RebuildFlags& flags) {
   PrintLine("keep " + places.data_directory + "/" + kDamagedName +
             " until `kvfs sync` succeeds, `kvfs missing` lists no file, and you have checked your "
             "latest work");
-  return Status::Ok();
+  return RemindOfVaults(places);
 }
 
 }  // namespace kvfs::tools

@@ -23,6 +23,12 @@ enum class Note : char {
   kUpkeep = 'u',
 };
 
+// The key of a pb::Attachment. One without `own_key` was rescued from a damaged store, which may
+// have removed the vault. So it only reminds the user, until they add or remove the vault.
+inline Bytes AttachmentKey(ByteView vault_id) {
+  return replication::NodeLocalKey(Bytes("vaults/").append(vault_id));
+}
+
 class Notes {
  public:
   Notes(replication::LocalStore* store, ByteView vault_id)

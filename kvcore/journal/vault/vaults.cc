@@ -10,10 +10,6 @@ namespace {
 
 constexpr env::JobKind kVaultJob{"vault", "sync with a vault"};
 
-Bytes AttachmentKey(ByteView vault_id) {
-  return replication::NodeLocalKey(Bytes("vaults/").append(vault_id));
-}
-
 }  // namespace
 
 // ---- Life cycle ----
@@ -98,7 +94,11 @@ Vaults::Loop Vaults::FindLoop(const std::string& place) const {
 void Vaults::ReportFailures() const {
   Status worst;
   for (const Loop& loop : loops()) {
-    if (const Status failure = loop->failure(); !failure.ok()) {
+    if (Status failure = loop->failure(); !failure.ok()) {
+      // These never pass by themselves, and `status` warns only of some codes.
+      if (failure.code() == Code::kInvalidArgument || failure.code() == Code::kConflict) {
+        failure = Status::IoError(failure.message());
+      }
       env::KeepWorst(&worst, failure.Annotate(loop->visitor()->attachment().place()));
     }
   }
@@ -157,17 +157,19 @@ Task<Status> Vaults::Create(pb::Attachment attachment, Bytes phrase_secret) {
 Task<Status> Vaults::Attach(pb::Attachment attachment) {
   KVFS_CO_RETURN_IF_ERROR(CheckRoot(attachment.root()));
   const Bytes id = VaultIdOf(attachment.root());
-  // The vault has moved. One machine must not use it twice, or it would report for both.
-  for (const Loop& loop : loops()) {
-    if (loop->visitor()->attachment().root() == attachment.root()) {
-      co_await Dismiss(loop);
-    }
-  }
+  // First, so that a failure leaves the vault's present loop as it is.
   KVFS_CO_ASSIGN_OR_RETURN(auto visitor, NewVisitor(attachment));
   if (!visitor->archive()->keyring.is_founded()) {
     const Status attached = co_await visitor->Attach();
     KVFS_CO_RETURN_IF_ERROR(attached);
   }
+  // The vault may have moved. One machine must not use it twice, or it would report for both.
+  for (const Loop& loop : loops()) {
+    if (loop->visitor()->attachment().root() == attachment.root()) {
+      co_await Dismiss(loop);
+    }
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(visitor, NewVisitor(attachment));  // with the loop's last notes
   const Status recorded = co_await Record(id, attachment.SerializeAsString());
   KVFS_CO_RETURN_IF_ERROR(recorded);
   Adopt(std::move(visitor));
@@ -190,7 +192,13 @@ Task<Status> Vaults::Add(std::string place, Bytes phrase_secret) {
   if (root.status().code() != Code::kNotFound) {
     KVFS_CO_RETURN_IF_ERROR(root.status());
   }
-  if (const Loop known = FindLoop(place); known != nullptr) {
+  const Loop known = FindLoop(place);
+  if (known != nullptr && known->visitor()->attachment().own_key().empty()) {
+    if (!root.ok() || *root != known->visitor()->attachment().root()) {
+      co_return Status::NotFound(
+          "the vault is not there; plug in its disk, or run `kvfs vault remove` first");
+    }
+  } else if (known != nullptr) {
     if (!root.ok()) {
       const Status created = co_await known->visitor()->CreateRoot();
       KVFS_CO_RETURN_IF_ERROR(created);
@@ -224,7 +232,7 @@ Task<Result<bool>> Vaults::Remove(std::string place) {
       co_await Record(VaultIdOf(loop->visitor()->attachment().root()), std::nullopt);
   KVFS_CO_RETURN_IF_ERROR(erased);
   if (loop->visitor()->view().users.empty()) {
-    co_return true;
+    co_return !loop->visitor()->attachment().own_key().empty();  // else they are unknown
   }
   {
     const std::lock_guard lock(mutex_);

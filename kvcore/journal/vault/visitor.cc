@@ -77,6 +77,10 @@ Task<Status> Visitor::CheckRootFile() {
 
 Status Visitor::CheckMachine() const {
   const Shared& shared = host_->shared;
+  if (attachment_.own_key().empty()) {
+    return Status::InvalidArgument(
+        "it gets no changes since `kvfs rebuild`; run `kvfs vault add` with its place to go on");
+  }
   if (attachment_.own_key() != PublicKeyOf(host_->secret())) {
     return Status::InvalidArgument("this machine has another key now; remove the vault and add it");
   }

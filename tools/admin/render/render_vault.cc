@@ -20,6 +20,9 @@ std::string VaultMachineName(const admin::VaultStatus::Machine& machine) {
 }
 
 std::string HoldingsText(const admin::VaultStatus& vault) {
+  if (vault.last_visit_millis() == 0 && !vault.has_tree()) {
+    return "is not known to have a copy";
+  }
   if (!vault.has_tree()) {
     return "has no complete copy yet";
   }

@@ -4,8 +4,10 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/rescued_records.h"
+#include "kvcore/journal/vault/notes.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/node/store/engine_local_store.h"
+#include "kvcore/proto/vault.pb.h"
 #include "tools/mount/folder/damaged_engine.h"
 #include "tools/mount/folder/damaged_log.h"
 #include "tools/mount/folder/rescued_paths.h"
@@ -140,6 +142,7 @@ class SharedRescue {
   Status Copy() {
     const auto take_key = [this](ByteView key, ByteView value) {
       KVFS_RETURN_IF_ERROR(TakePins(key, value));
+      KVFS_RETURN_IF_ERROR(TakeVault(key, value));
       KVFS_RETURN_IF_ERROR(TakeJournal(key, value));
       return to_.TakeReferencedChunk(key, value);
     };
@@ -157,6 +160,7 @@ class SharedRescue {
       return Status::Ok();
     }
     return ForEachStoredValue(options_, env_, from_, [&](ByteView key, ByteView value) {
+      KVFS_RETURN_IF_ERROR(TakeVault(key, value));
       if (!obstacle.empty()) {
         KVFS_RETURN_IF_ERROR(TakeJournal(key, value));
       }
@@ -167,6 +171,16 @@ class SharedRescue {
   Status TakePins(ByteView key, ByteView value) {
     const bool has_pins = key == journal::CacheStateKey(journal::CacheState::kPins);
     return has_pins ? to_.Put(key, value) : Status::Ok();
+  }
+
+  // The damage may uncover a vault that the user has removed, so it is kept only as a reminder.
+  Status TakeVault(ByteView key, ByteView value) {
+    journal::vault::pb::Attachment attachment;
+    if (!key.starts_with(vaults_prefix_) || !attachment.ParseFromString(Bytes(value))) {
+      return Status::Ok();
+    }
+    attachment.clear_own_key();
+    return to_.Put(key, attachment.SerializeAsString());
   }
 
   Status TakeJournal(ByteView key, ByteView value) {
@@ -187,6 +201,7 @@ class SharedRescue {
       return Status::Ok();
     }
     KVFS_RETURN_IF_ERROR(TakePins(write.key, write.value));
+    KVFS_RETURN_IF_ERROR(TakeVault(write.key, write.value));
     return TakeJournal(write.key, write.value);
   }
 
@@ -241,6 +256,7 @@ class SharedRescue {
   const std::string from_;
   StoreRescue to_;
   const IsChunkElsewhere is_elsewhere_;
+  const Bytes vaults_prefix_ = journal::vault::AttachmentKey({});
   UnsentAudit audit_;
   bool has_unreplayed_writes_ = false;
 };

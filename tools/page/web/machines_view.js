@@ -3,7 +3,7 @@
 import { act } from "./api.js";
 import { announce, confirmAction } from "./dialog.js";
 import { button, fillIfChanged, h, name, set, textBlock } from "./dom.js";
-import { duration, plural, size } from "./format.js";
+import { duration, size, when } from "./format.js";
 import { baseName, relativeTo } from "./names.js";
 
 function checkbox(text) {
@@ -78,11 +78,16 @@ function machineRow(folder, machine) {
     !machine.is_self && button("Remove", () => remove(folder, machine), machine.name));
 }
 
+function visitRow(machine) {
+  const visit = machine.last_visit_millis > 0 ? `last visit ${when(machine.last_visit_millis)}` : "no visit yet";
+  return h("p.soft", name(machine.name), `: ${visit}`);
+}
+
 function vaultRow(vault) {
   return h("li",
     h("p", h("b", name(vault.place))),
     h("p", vault.summary),
-    h("p.soft", `Used by ${plural(vault.machines.length, "machine")}`));
+    vault.machines.map(visitRow));
 }
 
 export function machinesView({ folder, hasRing }) {
