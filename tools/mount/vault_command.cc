@@ -69,6 +69,9 @@ Status CheckFolderTakesVault(const VaultFolder& folder, const std::string& place
   if (place.starts_with('/') && IsInFolder(place, folder)) {
     return Status::InvalidArgument(place + " lies in the folder or its store; choose another disk");
   }
+  if (folder.journal.is_read_only()) {
+    return journal::vault::ReadOnlyMachineError();
+  }
   if (folder.journal.is_paused()) {
     return Status::Unavailable("sync is paused; run `kvfs resume` first");
   }

@@ -35,4 +35,10 @@ inline Status ThinMachineError() {
       "add the vault on a machine that stores everything");
 }
 
+inline Status ReadOnlyMachineError() {
+  return Status::InvalidArgument(
+      "this machine was invited with --read-only, and only machines that may write get a vault's "
+      "keys; add the vault on one of those");
+}
+
 }  // namespace kvfs::journal::vault

@@ -20,7 +20,7 @@ struct Machine {
 };
 
 struct Machines {
-  std::map<env::NodeId, Machine> members;
+  std::map<env::NodeId, Machine> members;  // without the read-only ones
   std::vector<Bytes> removed_keys;
 };
 

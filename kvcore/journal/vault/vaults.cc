@@ -179,6 +179,9 @@ Task<Status> Vaults::Add(std::string place, Bytes phrase_secret) {
   if (!host_.options.open || host_.membership == nullptr) {
     co_return Status::InvalidArgument("a vault needs a local-first mount with keys");
   }
+  if (host_.shared.is_read_only()) {
+    co_return ReadOnlyMachineError();
+  }
   if (host_.shared.caches()) {
     co_return ThinMachineError();
   }

@@ -80,6 +80,9 @@ Status Visitor::CheckMachine() const {
   if (attachment_.own_key() != PublicKeyOf(host_->secret())) {
     return Status::InvalidArgument("this machine has another key now; remove the vault and add it");
   }
+  if (shared.is_read_only()) {
+    return ReadOnlyMachineError();
+  }
   if (shared.caches()) {
     return ThinMachineError();
   }

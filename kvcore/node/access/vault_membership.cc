@@ -16,7 +16,8 @@ namespace vault = journal::vault;
 vault::Machines MachinesOf(const AccessList& list) {
   vault::Machines machines;
   for (const Grant& grant : list.Allowed()) {
-    if (grant.role == Role::kNode) {
+    // A read-only member may run any program, so it gets no key and none of its files counts.
+    if (grant.role == Role::kNode && !grant.is_read_only) {
       machines.members[grant.node] = {Bytes(AsBytes(grant.key)), grant.name};
     }
   }
