@@ -33,10 +33,16 @@ std::string LabelOf(const Machines& machines, env::NodeId node) {
   return name.empty() ? std::to_string(node) : name;
 }
 
+// The id ties a key to its writer's public key, so it stops counting when a node gets another.
+Bytes KeyIdFor(ByteView secret, ByteView writer_key) {
+  return Derive(secret, "key id", writer_key).substr(0, kKeyIdBytes);
+}
+
 // A removed machine may have passed on a key that it had made up in another's name.
 bool IsTrusted(const pb::Key& key, const Machines& machines) {
   const auto is_member = [&](env::NodeId node) { return machines.members.contains(node); };
-  return is_member(key.writer()) && std::ranges::all_of(key.relays(), is_member);
+  return is_member(key.writer()) && std::ranges::all_of(key.relays(), is_member) &&
+         key.id() == KeyIdFor(key.secret(), machines.members.at(key.writer()).key);
 }
 
 void MergeKey(pb::Key key, env::NodeId sender, pb::Keyring* ring) {
@@ -151,7 +157,7 @@ Result<Keyring::Candidate> Keyring::Choose(const std::vector<Candidate>& candida
       }
     }
     KVFS_ASSIGN_OR_RETURN(const Machines by_others, parts_.membership->With(rosters));
-    if (by_others.members.contains(candidate.sender)) {
+    if (MemberWithKey(by_others, now.members.at(candidate.sender).key).has_value()) {
       return candidate;
     }
     contested.insert(candidate.sender);
@@ -301,10 +307,10 @@ Task<Status> Keyring::Publish(FileKeys files, bool has_left) {
   KVFS_CO_ASSIGN_OR_RETURN(const Machines now, machines());
   pb::Keyring next = state_;
   next.set_own_roster_digest(DigestOf(keys.roster().SerializeAsString()));
-  next.set_own_key_id(DrawBytes(parts_.random, kKeyIdBytes));
   pb::Key* const own = next.add_keys();
-  own->set_id(next.own_key_id());
   own->set_secret(DrawBytes(parts_.random, kKeyBytes));
+  own->set_id(KeyIdFor(own->secret(), PublicKeyOf(parts_.secret)));
+  next.set_own_key_id(own->id());
   own->set_writer(parts_.self);
   own->set_verifier(VerifierOf(Derive(parts_.secret, "signature", own->id())));
   pb::User& user = (*next.mutable_users())[parts_.self];
