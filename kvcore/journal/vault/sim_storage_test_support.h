@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <utility>
@@ -28,7 +29,9 @@ struct SimPlace {
   uint64_t fail_one_in = 0;  // a failed write leaves a part, and a failed deletion may have worked
   int64_t max_delay_micros = 20'000;
   uint64_t calls = 0;
+  uint64_t calls_that_change = 0;
   uint64_t written_bytes = 0;
+  std::function<void()> on_deleted;  // may be empty
   env::Scheduler* scheduler = nullptr;
   env::Random* random = nullptr;
 };
@@ -61,6 +64,7 @@ class SimStorage final : public Storage {
 
   // Others see the first part of the file while the rest is on its way.
   Task<Status> Create(std::string path, Bytes content) override {
+    ++place_->calls_that_change;
     const Status begun = co_await Reach();
     KVFS_CO_RETURN_IF_ERROR(begun);
     const uint64_t room = place_->capacity - std::min(place_->capacity, place_->size());
@@ -81,9 +85,12 @@ class SimStorage final : public Storage {
   Task<Status> MakeDirectory(std::string /*directory*/) override { return Reach(); }
 
   Task<Status> Delete(std::string path) override {
+    ++place_->calls_that_change;
     const Status begun = co_await Reach();
     KVFS_CO_RETURN_IF_ERROR(begun);
-    place_->files.erase(path);
+    if (place_->files.erase(path) > 0 && place_->on_deleted) {
+      place_->on_deleted();
+    }
     co_return co_await Reach();
   }
 

@@ -13,6 +13,7 @@ namespace {
 
 namespace vault = journal::vault;
 using vault::Depth;
+using Rows = std::map<std::string, std::string>;
 
 // A base class, so that it outlives the nodes.
 struct WithPlace {
@@ -38,14 +39,23 @@ class Vault : protected WithPlace, public FiveMachines {
       EXPECT_TRUE(added.ok()) << added.ToString();
       EXPECT_EQ(Sync(machine), "");
     }
-    DropAlso([](const env::Message& message) { return message.from != message.to; });
+    CutAllLinks();
     Sleep(30 * kSecond);
+  }
+
+  void CutAllLinks() {
+    DropAlso([](const env::Message& message) { return message.from != message.to; });
   }
 
   vault::Vaults* VaultsOf(size_t machine) { return JournalOf(machine).vaults(); }
   admin::VaultStatus StatusOf(size_t machine) { return VaultsOf(machine)->Describe().at(0); }
   journal::Frontier RecordsOn(size_t machine) {
     return JournalOf(machine).shared().journal->extent().applied;
+  }
+
+  node::Grant GrantOn(size_t holder, size_t machine) {
+    const std::vector<node::Grant> keys = nodes_.node(holder)->access()->Allowed();
+    return *std::ranges::find(keys, machine + 1, &node::Grant::node);
   }
 
   // As `kvfs sync`. Returns the problem, if there is one.
@@ -74,11 +84,23 @@ class Vault : protected WithPlace, public FiveMachines {
     Status status;
     journal::Frontier records;
     uint64_t unreadable_files = 0;
+    Rows tree;
   };
 
+  static Rows TreeIn(replication::LocalStore* store) {
+    const Bytes prefix = journal::TablePrefix(journal::Table::kTreeItem);
+    Rows tree;
+    for (auto rows = store->Scan(prefix, replication::PrefixEnd(prefix)); rows->Valid();
+         rows->Next()) {
+      tree[ToHex(rows->key())] = ToHex(AsBytes(Sha256(rows->value())));
+    }
+    return tree;
+  }
+
   // Works on the vault as it is at this moment, as if all machines had just been lost.
-  Recovered Recover(const std::string& distrusted = "") {
-    vault::SimPlace copy = place;
+  Recovered Recover(const std::string& distrusted = "") { return RecoverFrom(place, distrusted); }
+  Recovered RecoverFrom(vault::SimPlace copy, const std::string& distrusted = "") {
+    copy.calls_that_change = 0;
     copy.fail_one_in = 0;
     copy.max_delay_micros = 1;
     vault::SimStorage storage(&copy);
@@ -94,15 +116,23 @@ class Vault : protected WithPlace, public FiveMachines {
     const auto state = recovery.ok() ? nodes_.Run((*recovery)->Rebuild()) : recovery.status();
     const auto verdict =
         state.ok() ? nodes_.Run((*recovery)->ReadContent([](uint64_t) {})) : state.status();
-    EXPECT_EQ(copy.written_bytes, place.written_bytes);
-    return verdict.ok() ? Recovered{{}, state->records, verdict->unreadable_files}
+    EXPECT_EQ(copy.calls_that_change, 0U);
+    return verdict.ok() ? Recovered{{}, state->records, verdict->unreadable_files, TreeIn(&store)}
                         : Recovered{verdict.status(), {}};
+  }
+  static void ExpectHolds(const Recovered& recovered, const journal::Frontier& confirmed) {
+    ASSERT_TRUE(recovered.status.ok()) << recovered.status.ToString();
+    EXPECT_TRUE(CoversAll(recovered.records, confirmed));
+    EXPECT_EQ(recovered.unreadable_files, 0U);
   }
   void ExpectRecovery() {
     const Recovered recovered = Recover();
-    ASSERT_TRUE(recovered.status.ok()) << recovered.status.ToString();
-    EXPECT_TRUE(CoversAll(recovered.records, confirmed_));
-    EXPECT_EQ(recovered.unreadable_files, 0U);
+    ExpectHolds(recovered, confirmed_);
+    for (const size_t machine : {kA, kB, kC}) {
+      if (IsOn(machine) && RecordsOn(machine) == recovered.records) {
+        EXPECT_EQ(TreeIn(nodes_.node(machine)->store()), recovered.tree) << "machine " << machine;
+      }
+    }
   }
 
   std::map<std::string, Bytes> FilesOn(size_t machine) {
@@ -295,6 +325,69 @@ TEST_F(Vault, StopsWhenTwoMachinesHaveRemovedEachOther) {
   EXPECT_EQ(Sync(kC), "");
 }
 
+TEST_F(Vault, TakesNothingFromTheFormerKeyOfANode) {
+  Write(kC, "before", "by the owner");
+  SyncAll();
+  node::AccessKeeper* const access = nodes_.node(kA)->access();
+  node::Grant key = GrantOn(kA, kC);
+  ASSERT_TRUE(nodes_.Run(access->Remove(key.key)).ok());
+  std::ranges::copy(vault::PublicKeyOf(SecretOf(kE)), key.key.begin());
+  ASSERT_TRUE(nodes_.Run(access->Add(key)).ok());
+  EXPECT_EQ(Sync(kA), "");
+  const journal::Frontier before = confirmed_;
+  const uint64_t written = place.written_bytes;
+  Write(kC, "after", "by the thief");
+  Sync(kC);
+  ASSERT_GT(place.written_bytes, written);
+
+  for (const size_t machine : {kA, kB}) {
+    EXPECT_EQ(Sync(machine), "");
+    EXPECT_THAT(Names(machine), ElementsAre("before", "first"));
+  }
+  const Recovered recovered = Recover();
+  EXPECT_TRUE(CoversAll(recovered.records, before));
+  EXPECT_FALSE(CoversAll(recovered.records, RecordsOn(kC)));
+}
+
+TEST_F(Vault, GivesAReadOnlyMemberNoKey) {
+  DropAlso({});
+  Admit(kA, kD, journal::Storage::kFilling, /*is_read_only=*/true);
+  Boot(kD);
+  ASSERT_TRUE(Shows(kD, "first", Chunks("ab")));
+  SyncAll();
+  for (const auto& [path, file] : place.files) {
+    EXPECT_FALSE(vault::OpenKeysFile(file, SecretOf(kD)).has_value()) << path;
+  }
+  EXPECT_THAT(nodes_.Run(VaultsOf(kD)->Add("v", "")).message(), HasSubstr("--read-only"));
+  EXPECT_THAT(VaultsOf(kD)->Describe(), IsEmpty());
+}
+
+// C has the vault's keys and has not heard of its mark, so it writes as a hostile program would.
+TEST_F(Vault, TakesNoRecordOrRosterFromAReadOnlyMember) {
+  node::AccessKeeper* const access = nodes_.node(kA)->access();
+  node::Grant key = GrantOn(kA, kC);
+  ASSERT_TRUE(nodes_.Run(access->Remove(key.key)).ok());
+  key.is_read_only = true;
+  ASSERT_TRUE(nodes_.Run(access->Add(key)).ok());
+  EXPECT_EQ(Sync(kA), "");
+  const journal::Frontier before = confirmed_;
+  const uint64_t written = place.written_bytes;
+  Write(kC, "forbidden", RandomBytes(300'000));
+  Admit(kC, kD, journal::Storage::kFilling);
+  Sync(kC);
+  ASSERT_GT(place.written_bytes, written + 300'000);
+
+  for (const size_t machine : {kB, kA}) {
+    EXPECT_EQ(Sync(machine), "");
+    EXPECT_THAT(Names(machine), ElementsAre("first"));
+    EXPECT_FALSE(nodes_.node(machine)->NodeNames().contains(kD + 1));
+    EXPECT_EQ(StatusOf(machine).machines_size(), 2);
+  }
+  const Recovered recovered = Recover();
+  EXPECT_TRUE(CoversAll(recovered.records, before));
+  EXPECT_FALSE(CoversAll(recovered.records, RecordsOn(kC)));
+}
+
 TEST_F(Vault, StaysNearTheSizeOfTheLiveData) {
   WriteDocuments();
   const size_t days = test::IsLongRun() ? 365 : 16;
@@ -320,7 +413,7 @@ class VaultModel : public ::testing::WithParamInterface<uint64_t>, public Vault 
   void Step(size_t machine) {
     const std::string name = "f" + std::to_string(Draw(4));
     const bool exists = Find(machine, name) != 0;
-    const uint64_t choice = Draw(10);
+    const uint64_t choice = Draw(12);
     if (choice < 3 || (choice < 6 && !exists)) {
       Write(machine, name, RandomBytes(Draw(2) == 0 ? 100 : 400'000));
     } else if (choice == 3) {
@@ -338,25 +431,52 @@ class VaultModel : public ::testing::WithParamInterface<uint64_t>, public Vault 
       Sleep(static_cast<int64_t>(Draw(kSecond)));
       nodes_.CutPower(machine);
       Boot(machine);
+    } else if (choice == 8) {  // it meets the next machine for a moment
+      const env::NodeId left_out = (machine + 2) % 3 + 1;
+      DropAlso([left_out](const env::Message& message) {
+        return (message.from == left_out) != (message.to == left_out);
+      });
+      Sleep(static_cast<int64_t>(Draw(20 * kSecond)));
+      CutAllLinks();
     } else {
-      Sync(machine);
+      Sync(machine, choice == 9 ? Depth::kTidy : Depth::kList);
     }
     Sleep(static_cast<int64_t>(Draw(2 * kSecond)));
   }
 };
 
 TEST_P(VaultModel, RecoveryHasEveryConfirmedChangeAfterEachStep) {
+  // Freeing is checked half done too, at some of its deletions.
+  std::vector<std::pair<vault::SimPlace, journal::Frontier>> moments;
+  place.on_deleted = [&] {
+    if (Draw(8) == 0) {
+      moments.emplace_back(place, confirmed_);
+    }
+  };
   place.fail_one_in = 150;
   for (int step = 0; step < 60 && !HasFailure(); ++step) {
     SCOPED_TRACE(step);
     place.capacity = step % 20 >= 16 ? place.size() + 200'000 : UINT64_MAX;
     Step(Draw(3));
     ExpectRecovery();
+    for (auto& [state, confirmed] : std::exchange(moments, {})) {
+      ExpectHolds(RecoverFrom(std::move(state)), confirmed);
+    }
   }
+  place.on_deleted = {};
   place.fail_one_in = 0;
   place.capacity = UINT64_MAX;
   SyncAll(Depth::kTidy, 3);
   ExpectOneTree();
+  ExpectRecovery();
+
+  for (const std::string& name : Names(kA)) {
+    Remove(kA, name);
+  }
+  SyncAll();
+  Sleep(kDay + kHour);  // for the files that a failure has torn
+  SyncAll(Depth::kTidy, 3);
+  EXPECT_LT(place.size(), 200'000U);
   ExpectRecovery();
 }
 
