@@ -1,18 +1,21 @@
 #!/usr/bin/env python3
 """Times a vault against restic, both over SFTP with a round trip of 20 ms.
 
-    KVFS_BIN=BIN_DIRECTORY vault_bench.py [--files 10000] [--mib 1024]
+    KVFS_BIN=BIN_DIRECTORY vault_bench.py [--files 10000] [--mib 1024] [--per-directory 100]
 
 Needs root, sshd and restic."""
 
 import argparse
+import contextlib
 import json
 import os
+import resource
 import shutil
 import sys
 import time
 import unittest
 from pathlib import Path
+from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster"))
 
@@ -22,9 +25,30 @@ from slow_network import SlowNetwork  # noqa: E402
 from ssh_server import SshServer  # noqa: E402
 
 
-def make_files(top, files, mib):
+class Cost(NamedTuple):
+    seconds: float
+    processor_seconds: float
+    traffic: int
+
+    def __str__(self):
+        return f"{self.seconds:.1f} s ({self.processor_seconds:.1f} s of CPU, {self.traffic >> 20} MiB)"
+
+
+def processor_seconds(data):
+    """Counts the commands that have ended, and the daemon."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    seconds = usage.ru_utime + usage.ru_stime
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if os.fsencode(data) in (process / "cmdline").read_bytes():
+                ticks = (process / "stat").read_text().rpartition(")")[2].split()[11:13]
+                seconds += sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+    return seconds
+
+
+def make_files(top, files, mib, per_directory):
     for number in range(files):
-        path = top / f"d{number // 100}" / str(number)
+        path = top / f"d{number // per_directory}" / str(number)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(os.urandom(500 + number % 8000))
     for number in range(0, mib, 64):
@@ -42,16 +66,20 @@ def measure(machines, cleanups, arguments):
     machines.remount(1)
     place = f"root@{address}:{base}/vault"
 
+    def counters():
+        return Cost(time.monotonic(), processor_seconds(machines.data(1)),
+                    machines.network.received(1) + machines.network.received(2))
+
     def timed(*command):
-        began = time.monotonic()
+        before = counters()
         machines.run(1, *command)
-        return time.monotonic() - began
+        return Cost(*(after - first for first, after in zip(before, counters())))
 
     def is_behind():
         status = machines.run(1, "kvfs", "status", "--json", folder, code=None)
         return json.loads(status.stdout)["vaults"][0]["behind_changes"] > 0
 
-    make_files(base / "source", arguments.files, arguments.mib)
+    make_files(base / "source", arguments.files, arguments.mib, arguments.per_directory)
     machines.run(1, "kvfs", "import", base / "source", folder)
     machines.run(1, "restic", "init")
     rows = {"first upload": (timed("kvfs", "vault", "add", "--phrase-file", base / "phrase", place, folder),
@@ -67,13 +95,14 @@ def measure(machines, cleanups, arguments):
     rows["recovery"] = (timed("sh", "-c", 'kvfs recover "$1" "$2" <"$0"', base / "phrase", place, base / "a"),
                         timed("sh", "-c", 'restic restore latest --target "$0" && sync -f "$0"', base / "b"))
     for name, (ours, theirs) in rows.items():
-        print(f"{name}: kvfs {ours:.1f} s, restic {theirs:.1f} s, ratio {ours / theirs:.2f}")
+        print(f"{name}: kvfs {ours}, restic {theirs}, ratio {ours.seconds / theirs.seconds:.2f}")
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--files", type=int, default=10_000)
     parser.add_argument("--mib", type=int, default=1024)
+    parser.add_argument("--per-directory", type=int, default=100, help="small files in each")
     arguments = parser.parse_args()
     machines = JoinedMachines(2, lambda _: SlowNetwork(20, Path(harness.make_base()), count=2))
     cleanups = unittest.TestCase()

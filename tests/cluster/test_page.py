@@ -201,6 +201,15 @@ class Actions(unittest.TestCase):
         self.page.confirm("Resume", "again", outcome="resumed")
         self.assertFalse((machines.data(2) / "paused").exists())
 
+    def test_vault_and_its_visits_are_shown(self):
+        third, vault = machines.base / "third", machines.base / "vault"
+        third.mkdir()
+        machines.run(2, "kvfs", "mount", "--data", f"{third}.data", third)
+        self.addCleanup(machines.run, 2, "kvfs", "umount", third)
+        machines.run(2, "kvfs", "vault", "add", "--phrase-file", machines.base / "phrase", vault, third)
+        self.page.open("machines", third)
+        self.page.wait("#view li", str(vault), "up to date", ": last visit")
+
     def test_file_in_transit_is_shown(self):
         machines.converge()
         machines.network.limit_rate(2, "2mbit")

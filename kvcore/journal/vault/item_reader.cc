@@ -7,38 +7,50 @@
 namespace kvfs::journal::vault {
 namespace {
 
-constexpr uint64_t kWindowBytes = 4U << 20;
-constexpr size_t kKeptWindows = 12;
+constexpr uint64_t kLargeWindowBytes = 4U << 20;
+constexpr uint64_t kSmallWindowBytes = 256U << 10;
+constexpr uint64_t kKeptWindowBytes = 48U << 20;
 
 }  // namespace
 
-ItemReader::Window ItemReader::FindWindow(const WindowId& id) {
+ItemReader::SharedWindow ItemReader::FindWindow(const std::string& file, uint64_t offset) {
   const std::lock_guard lock(mutex_);
-  const auto found = std::ranges::find(windows_, id, &std::pair<WindowId, Window>::first);
+  const auto found = std::ranges::find_if(windows_, [&](const SharedWindow& window) {
+    return window->start <= offset && offset < window->start + window->size && window->file == file;
+  });
   if (found == windows_.end()) {
     return nullptr;
   }
   windows_.splice(windows_.begin(), windows_, found);
-  return found->second;
+  return *found;
 }
 
-Task<Result<ItemReader::Window>> ItemReader::FetchWindow(WindowId id) {
-  if (Window kept = FindWindow(id)) {
+Task<Result<ItemReader::SharedWindow>> ItemReader::FetchWindow(std::string file, uint64_t offset) {
+  if (SharedWindow kept = FindWindow(file, offset)) {
     co_return kept;
   }
   const auto guard = co_await fetching_.Lock();
-  if (Window kept = FindWindow(id)) {
+  if (SharedWindow kept = FindWindow(file, offset)) {
     co_return kept;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(
-      Bytes bytes, co_await storage_->Read(id.first, id.second * kWindowBytes, kWindowBytes));
-  Window window = std::make_shared<const Bytes>(std::move(bytes));
-  const std::lock_guard lock(mutex_);
-  windows_.emplace_front(std::move(id), window);
-  if (windows_.size() > kKeptWindows) {
-    windows_.pop_back();
+  const auto window = std::make_shared<Window>();
+  {
+    // A reader that comes back to a dropped window jumps about, as an export does between small
+    // directories. Large windows would then fetch the vault many times over.
+    const std::lock_guard lock(mutex_);
+    const bool is_first = fetched_.emplace(file, offset / kLargeWindowBytes).second;
+    window->size = is_first ? kLargeWindowBytes : kSmallWindowBytes;
   }
-  co_return window;
+  window->file = file;
+  window->start = offset - offset % window->size;
+  KVFS_CO_ASSIGN_OR_RETURN(window->bytes,
+                           co_await storage_->Read(file, window->start, window->size));
+  const std::lock_guard lock(mutex_);
+  windows_.push_front(window);
+  for (kept_bytes_ += window->size; kept_bytes_ > kKeptWindowBytes; windows_.pop_back()) {
+    kept_bytes_ -= windows_.back()->size;
+  }
+  co_return windows_.front();
 }
 
 Task<Result<Bytes>> ItemReader::Read(pb::Item item) {
@@ -49,12 +61,11 @@ Task<Result<Bytes>> ItemReader::Read(pb::Item item) {
   Bytes sealed;
   while (sealed.size() < item.size()) {
     const uint64_t offset = item.offset() + sealed.size();
-    WindowId id(item.file(), offset / kWindowBytes);
-    KVFS_CO_ASSIGN_OR_RETURN(const Window window, co_await FetchWindow(std::move(id)));
-    if (offset % kWindowBytes >= window->size()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const SharedWindow window, co_await FetchWindow(item.file(), offset));
+    if (offset - window->start >= window->bytes.size()) {
       break;  // the file was cut short
     }
-    sealed.append(*window, offset % kWindowBytes, item.size() - sealed.size());
+    sealed.append(window->bytes, offset - window->start, item.size() - sealed.size());
   }
   Result<Bytes> plain = OpenItem(*file_key, item, sealed);
   if (!plain.ok()) {
@@ -101,6 +112,8 @@ std::set<std::string> ItemReader::TakeDamaged() {
 void ItemReader::DropWindows() {
   const std::lock_guard lock(mutex_);
   windows_.clear();
+  kept_bytes_ = 0;
+  fetched_.clear();
 }
 
 }  // namespace kvfs::journal::vault

@@ -32,18 +32,26 @@ class ItemReader {
   void DropWindows();
 
  private:
-  using WindowId = std::pair<std::string, uint64_t>;
-  using Window = std::shared_ptr<const Bytes>;
+  struct Window {
+    std::string file;
+    uint64_t start = 0;
+    uint64_t size = 0;  // that was asked for; the file may end earlier
+    Bytes bytes;
+  };
+  using SharedWindow = std::shared_ptr<const Window>;
 
-  Window FindWindow(const WindowId& id);
-  Task<Result<Window>> FetchWindow(WindowId id);
+  // Both return a window that spans the offset. The first returns null if none is kept.
+  SharedWindow FindWindow(const std::string& file, uint64_t offset);
+  Task<Result<SharedWindow>> FetchWindow(std::string file, uint64_t offset);
 
   Storage* const storage_;
   const Catalog* const catalog_;
   env::AsyncMutex fetching_;  // so that concurrent readers fetch a window once
 
-  std::mutex mutex_;                                // guards the rest
-  std::list<std::pair<WindowId, Window>> windows_;  // the latest first
+  std::mutex mutex_;                                    // guards the rest
+  std::list<SharedWindow> windows_;                     // the latest first
+  uint64_t kept_bytes_ = 0;                             // the sum of their sizes
+  std::set<std::pair<std::string, uint64_t>> fetched_;  // the large windows, by file and number
   std::set<std::string> damaged_;
 };
 
