@@ -66,6 +66,12 @@ CipherContext StartCipher(ByteView key, uint64_t nonce, bool seals) {
 }  // namespace
 
 Bytes DrawBytes(env::Random* random, size_t size) {
+  // PosixRandom reads this many values ahead, and each run of a VM's snapshot would repeat them.
+  // The kernel's generator is seeded anew when a snapshot is resumed.
+  constexpr int kBufferedValues = 32;
+  for (int skipped = 0; skipped < kBufferedValues; ++skipped) {
+    random->Next();
+  }
   Bytes bytes;
   while (bytes.size() < size) {
     PutFixed64(&bytes, random->Next());

@@ -14,6 +14,7 @@ inline constexpr size_t kKeyBytes = 32;
 inline constexpr size_t kTagBytes = 16;
 inline constexpr size_t kSignatureBytes = 64;
 
+// Returns bytes for a key or a salt, which were not in memory before the call.
 Bytes DrawBytes(env::Random* random, size_t size);
 Bytes DigestOf(ByteView bytes);
 // Compares in constant time.

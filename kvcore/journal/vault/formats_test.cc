@@ -1,7 +1,12 @@
 // The phrase, and the files of a vault.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
+#include <array>
+
+#include "kvcore/env/posix/posix_random.h"
 #include "kvcore/journal/vault/crypto.h"
 #include "kvcore/journal/vault/data_file.h"
 #include "kvcore/journal/vault/keys_file.h"
@@ -117,6 +122,27 @@ TEST_F(VaultFormats, DataFileShowsNothingAndNoticesAnyChange) {
     EXPECT_EQ(ReadBack(path, altered, writing.key), std::nullopt) << i;
     EXPECT_EQ(ReadBack(path, file.substr(0, i), writing.key), std::nullopt) << i;
   }
+}
+
+// A forked process has the same memory, as a second run of a VM's snapshot does.
+TEST_F(VaultFormats, CopiesOfAProcessDrawDifferentSalts) {
+  constexpr ssize_t kSaltBytes = 16;
+  env::posix::PosixRandom random;
+  random.Next();  // fills its buffer
+  std::array<int, 2> ends{};
+  ASSERT_EQ(pipe(ends.data()), 0);
+  const pid_t child = fork();
+  ASSERT_GE(child, 0);
+  const Bytes salt = DrawBytes(&random, kSaltBytes);
+  if (child == 0) {
+    _exit(write(ends[1], salt.data(), salt.size()) == kSaltBytes ? 0 : 1);
+  }
+  close(ends[1]);
+  Bytes other(kSaltBytes, '\0');
+  EXPECT_EQ(read(ends[0], other.data(), other.size()), kSaltBytes);
+  close(ends[0]);
+  EXPECT_EQ(waitpid(child, nullptr, 0), child);
+  EXPECT_NE(salt.substr(0, 8), other.substr(0, 8));
 }
 
 TEST_F(VaultFormats, ReaderOfAKeyCannotWriteWithIt) {
