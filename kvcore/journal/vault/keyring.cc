@@ -38,6 +38,14 @@ Bytes KeyIdFor(ByteView secret, ByteView writer_key) {
   return Derive(secret, "key id", writer_key).substr(0, kKeyIdBytes);
 }
 
+Bytes RosterDigest(const pb::Roster& roster, const std::vector<Bytes>& notice_recipients) {
+  Bytes covered = roster.SerializeAsString();
+  for (const Bytes& key : notice_recipients) {
+    covered += key;
+  }
+  return DigestOf(covered);
+}
+
 // A removed machine may have passed on a key that it had made up in another's name.
 bool IsTrusted(const pb::Key& key, const Machines& machines) {
   const auto is_member = [&](env::NodeId node) { return machines.members.contains(node); };
@@ -122,7 +130,10 @@ Task<Status> Keyring::Read() {
   while (true) {
     KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Candidate> candidates, Candidates());
     if (candidates.empty()) {
-      co_return CheckIsNotRemoved();
+      outsiders_ = FindOutsiders();
+      const Status standing = CheckIsNotRemoved();
+      is_excluded_ = !standing.ok();
+      co_return standing;
     }
     KVFS_CO_ASSIGN_OR_RETURN(Candidate next, Choose(candidates));
     const Status taken = co_await Take(std::move(next));
@@ -209,20 +220,42 @@ Task<Status> Keyring::Take(Candidate file) {
 // Its later files would not count, so it must not report them as safe.
 Status Keyring::CheckIsNotRemoved() const {
   KVFS_ASSIGN_OR_RETURN(const Machines now, machines());
-  for (const Fetched& file : unread_ | std::views::values) {
+  for (const auto& [path, file] : unread_) {
     if (!file.opened.has_value() || !file.opened->is_removal_notice) {
       continue;
     }
     const auto sender = MemberWithKey(now, file.opened->sender);
-    const bool is_undone = std::ranges::any_of(state_.users(), [&](const auto& user) {
-      return user.first != parts_.self && user.second.millis() > file.opened->keys.millis();
-    });
+    // A member that knew this file has since addressed keys to this machine. Dates would not do,
+    // because clocks differ.
+    const bool is_undone = std::ranges::contains(state_.kept(), path);
     if (sender.has_value() && !is_undone) {
-      return Status::Conflict(LabelOf(now, *sender) +
-                              " has removed this machine; `kvfs remove --undo` there lets it in");
+      return Status::Conflict(
+          LabelOf(now, *sender) +
+          " has removed this machine, its key or the machine that invited it, so its changes are "
+          "not safe in the vault; `kvfs remove --undo` or `kvfs invite` there lets it in");
     }
   }
   return Status::Ok();
+}
+
+// A machine may have invited others before it heard of its removal. Only its files tell of them.
+std::set<Bytes> Keyring::FindOutsiders() const {
+  std::set<Bytes> outsiders;
+  for (const Fetched& file : unread_ | std::views::values) {
+    if (!file.opened.has_value() || file.opened->keys.root_digest() != DigestOf(parts_.root)) {
+      continue;
+    }
+    outsiders.insert(file.opened->sender);
+    const Result<Machines> claimed = parts_.membership->With({&file.opened->keys.roster()});
+    if (!claimed.ok()) {
+      continue;  // a non-member's malformed roster must not stop a visit
+    }
+    outsiders.insert_range(claimed->removed_keys);
+    for (const Machine& machine : claimed->members | std::views::values) {
+      outsiders.insert(machine.key);
+    }
+  }
+  return outsiders;
 }
 
 bool Keyring::KeepsAnyOf(const std::vector<Listed>& keys_files) const {
@@ -283,15 +316,29 @@ Task<Status> Keyring::Verify() {
 
 // ---- Writing ----
 
-Bytes Keyring::RosterDigest() const {
-  return DigestOf(parts_.membership->Encode().SerializeAsString());
+std::vector<Bytes> Keyring::NoticeRecipients(const Machines& now) const {
+  std::set<Bytes> recipients = outsiders_;
+  recipients.insert_range(now.removed_keys);
+  for (const auto& [node, public_key] : now.read_only_keys) {
+    const auto has_read = [node](const pb::Key& key) {
+      return std::ranges::contains(key.readers(), node);
+    };
+    if (std::ranges::any_of(state_.keys(), has_read)) {
+      recipients.insert(public_key);
+    }
+  }
+  for (const Machine& member : now.members | std::views::values) {
+    recipients.erase(member.key);
+  }
+  return {recipients.begin(), recipients.end()};
 }
 
 Result<bool> Keyring::IsPublished() const {
-  if (state_.own_roster_digest() != RosterDigest()) {
+  KVFS_ASSIGN_OR_RETURN(const Machines now, machines());
+  if (state_.own_roster_digest() !=
+      RosterDigest(parts_.membership->Encode(), NoticeRecipients(now))) {
     return false;
   }
-  KVFS_ASSIGN_OR_RETURN(const Machines now, machines());
   return std::ranges::all_of(state_.keys(), [&](const pb::Key& key) {
     return std::ranges::all_of(now.members | std::views::keys, [&](env::NodeId node) {
       return std::ranges::contains(key.readers(), node);
@@ -306,7 +353,8 @@ Task<Status> Keyring::Publish(FileKeys files, bool has_left) {
   *keys.mutable_roster() = parts_.membership->Encode();
   KVFS_CO_ASSIGN_OR_RETURN(const Machines now, machines());
   pb::Keyring next = state_;
-  next.set_own_roster_digest(DigestOf(keys.roster().SerializeAsString()));
+  Recipients recipients{.readers = {state_.phrase_key()}, .removed = NoticeRecipients(now)};
+  next.set_own_roster_digest(RosterDigest(keys.roster(), recipients.removed));
   pb::Key* const own = next.add_keys();
   own->set_secret(DrawBytes(parts_.random, kKeyBytes));
   own->set_id(KeyIdFor(own->secret(), PublicKeyOf(parts_.secret)));
@@ -317,7 +365,6 @@ Task<Status> Keyring::Publish(FileKeys files, bool has_left) {
   user.set_millis(std::max(user.millis() + 1, parts_.clock->WallNanos() / 1'000'000));
   user.set_has_left(has_left);
 
-  Recipients recipients{.readers = {state_.phrase_key()}, .removed = now.removed_keys};
   for (const auto& [node, machine] : now.members) {
     recipients.readers.push_back(machine.key);
     for (pb::Key& key : *next.mutable_keys()) {

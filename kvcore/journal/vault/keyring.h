@@ -42,12 +42,15 @@ class Keyring {
   // Takes in the new keys files and their rosters. Fails with kConflict if machines have removed
   // each other, or one has removed this one.
   Task<Status> Read();
+  // Whether the last Read() has found that this machine's files do not count.
+  bool is_excluded() const { return is_excluded_; }
   // Reads the files again that it has read before.
   Task<Status> Verify();
   // Writes again the files that these two have found altered or gone, and returns their number.
   Task<Result<uint64_t>> Restore();
 
-  // Whether the writing key is for exactly the present members, who have all other keys too.
+  // Whether the writing key is for exactly the present members, who have all other keys too, and
+  // the non-members have their notices.
   Result<bool> IsPublished() const;
   // Draws a new writing key, and writes a keys file.
   Task<Status> Publish(FileKeys files, bool has_left);
@@ -82,7 +85,10 @@ class Keyring {
   Result<Candidate> Choose(const std::vector<Candidate>& candidates) const;
   Task<Status> Take(Candidate file);
   Status CheckIsNotRemoved() const;
-  Bytes RosterDigest() const;
+  // Returns the public keys that the files of non-members name.
+  std::set<Bytes> FindOutsiders() const;
+  // Returns the public keys of the machines that may wrongly believe that their files count.
+  std::vector<Bytes> NoticeRecipients(const Machines& now) const;
   Status Save() { return parts_.notes->Put(Note::kKeyring, {}, state_); }
 
   struct Fetched {
@@ -96,6 +102,8 @@ class Keyring {
   std::set<std::string> accepted_;          // as in state_
   std::map<std::string, uint64_t> listed_;  // with the size
   std::map<std::string, Fetched> unread_;   // of those
+  std::set<Bytes> outsiders_;               // as of the last Read()
+  bool is_excluded_ = false;
   uint64_t version_ = 0;
 };
 

@@ -21,7 +21,8 @@ struct Machine {
 
 struct Machines {
   std::map<env::NodeId, Machine> members;  // without the read-only ones
-  std::vector<Bytes> removed_keys;
+  std::map<env::NodeId, Bytes> read_only_keys;
+  std::vector<Bytes> removed_keys;  // also the suspended and the replaced ones
 };
 
 class Membership {

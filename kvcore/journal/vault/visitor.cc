@@ -263,8 +263,10 @@ Status Visitor::UpdateView() {
     }
   }
   users.erase(host_->shared.self());
+  // An excluded machine cannot tell which of the records a recovery would take.
+  Frontier records = archive_.keyring.is_excluded() ? Frontier() : contents_.records;
   const std::lock_guard lock(mutex_);
-  view_ = {std::move(status), contents_.records, std::move(users), is_deferring_};
+  view_ = {std::move(status), std::move(records), std::move(users), is_deferring_};
   return Status::Ok();
 }
 

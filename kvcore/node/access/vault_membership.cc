@@ -16,13 +16,22 @@ namespace vault = journal::vault;
 vault::Machines MachinesOf(const AccessList& list) {
   vault::Machines machines;
   for (const Grant& grant : list.Allowed()) {
+    if (grant.role != Role::kNode) {
+      continue;
+    }
     // A read-only member may run any program, so it gets no key and none of its files counts.
-    if (grant.role == Role::kNode && !grant.is_read_only) {
+    if (grant.is_read_only) {
+      machines.read_only_keys[grant.node] = Bytes(AsBytes(grant.key));
+    } else {
       machines.members[grant.node] = {Bytes(AsBytes(grant.key)), grant.name};
     }
   }
-  for (const Grant& grant : list.Leaving()) {
-    machines.removed_keys.emplace_back(AsBytes(grant.key));
+  const std::vector<Grant> suspended = list.Suspended();
+  for (const Grant& grant : list.Shared()) {
+    if (grant.role == Role::kNode &&
+        (grant.is_removed || std::ranges::contains(suspended, grant.key, &Grant::key))) {
+      machines.removed_keys.emplace_back(AsBytes(grant.key));
+    }
   }
   return machines;
 }

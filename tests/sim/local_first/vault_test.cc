@@ -71,6 +71,23 @@ class Vault : protected WithPlace, public FiveMachines {
     JoinInto(&confirmed_, records);
     return "";
   }
+  // As a hostile program on C would, which ignores that it was removed.
+  void SyncCDespiteItsNotices() {
+    for (const size_t machine : {kA, kB}) {  // or they would put the notices back
+      nodes_.node(machine)->SetPaused(true);
+    }
+    std::map<std::string, Bytes> notices = place.files;
+    std::erase_if(notices, [](const auto& file) {
+      const auto opened = vault::OpenKeysFile(file.second, SecretOf(kC));
+      return !opened.has_value() || !opened->is_removal_notice;
+    });
+    std::erase_if(place.files, [&](const auto& file) { return notices.contains(file.first); });
+    EXPECT_EQ(Sync(kC), "");
+    place.files.merge(notices);
+    for (const size_t machine : {kA, kB}) {
+      nodes_.node(machine)->SetPaused(false);
+    }
+  }
   void SyncAll(Depth depth = Depth::kList, int rounds = 2) {
     for (int round = 0; round < rounds; ++round) {
       for (const size_t machine : {kA, kB, kC}) {
@@ -325,6 +342,58 @@ TEST_F(Vault, StopsWhenTwoMachinesHaveRemovedEachOther) {
   EXPECT_EQ(Sync(kC), "");
 }
 
+TEST_F(Vault, WarnsAMachineWhoseInviterWasRemovedMeanwhile) {
+  SwitchOff(kC);
+  nodes_.node(kB)->SetPaused(true);
+  LockOut(kB, kA);
+  DropAlso([](const env::Message& message) {
+    return (message.from == kB + 1) != (message.to == kB + 1);
+  });
+  Invite(kA, kD);
+  ASSERT_TRUE(Shows(kD, "first", Chunks("ab")));
+  EXPECT_EQ(Sync(kA), "");
+  CutAllLinks();
+  nodes_.node(kB)->SetPaused(false);
+  EXPECT_EQ(Sync(kB), "");
+  EXPECT_THAT(nodes_.Run(VaultsOf(kD)->Add("v", "")).message(), HasSubstr("not safe in the vault"));
+
+  LetIn(kB, kA);
+  EXPECT_EQ(Sync(kB), "");
+  ASSERT_TRUE(nodes_.Run(VaultsOf(kD)->Add("v", "")).ok());
+  Write(kD, "note", "hello");
+  EXPECT_EQ(Sync(kD), "");
+  ExpectRecovery();
+}
+
+TEST_F(Vault, StopsAWriterWhoseInviterWasRemovedUntilThatIsUndone) {
+  SwitchOff(kC);
+  nodes_.node(kB)->SetPaused(true);
+  DropAlso([](const env::Message& message) {
+    return (message.from == kB + 1) != (message.to == kB + 1);
+  });
+  Invite(kA, kD);
+  ASSERT_TRUE(Shows(kD, "first", Chunks("ab")));
+  EXPECT_EQ(Sync(kA), "");
+  ASSERT_TRUE(nodes_.Run(VaultsOf(kD)->Add("v", "")).ok());
+  Write(kD, "before", "the removal");
+  EXPECT_EQ(Sync(kD), "");
+  CutAllLinks();
+  LockOut(kB, kA);
+  nodes_.node(kB)->SetPaused(false);
+  EXPECT_EQ(Sync(kB), "");
+
+  EXPECT_THAT(Sync(kD), HasSubstr("the machine that invited it"));
+  EXPECT_GT(StatusOf(kD).behind_changes(), 0U);
+  EXPECT_FALSE(CoversAll(Recover().records, RecordsOn(kD)));
+  Write(kD, "after", "the removal");
+  LetIn(kB, kA);
+  EXPECT_EQ(Sync(kB), "");
+  EXPECT_EQ(Sync(kD), "");
+  ExpectRecovery();
+  EXPECT_EQ(Sync(kB), "");
+  EXPECT_THAT(Names(kB), ElementsAre("after", "before", "first"));
+}
+
 TEST_F(Vault, TakesNothingFromTheFormerKeyOfANode) {
   Write(kC, "before", "by the owner");
   SyncAll();
@@ -337,7 +406,8 @@ TEST_F(Vault, TakesNothingFromTheFormerKeyOfANode) {
   const journal::Frontier before = confirmed_;
   const uint64_t written = place.written_bytes;
   Write(kC, "after", "by the thief");
-  Sync(kC);
+  EXPECT_THAT(Sync(kC), HasSubstr("not safe in the vault"));
+  SyncCDespiteItsNotices();
   ASSERT_GT(place.written_bytes, written);
 
   for (const size_t machine : {kA, kB}) {
@@ -374,7 +444,8 @@ TEST_F(Vault, TakesNoRecordOrRosterFromAReadOnlyMember) {
   const uint64_t written = place.written_bytes;
   Write(kC, "forbidden", RandomBytes(300'000));
   Admit(kC, kD, journal::Storage::kFilling);
-  Sync(kC);
+  EXPECT_THAT(Sync(kC), HasSubstr("not safe in the vault"));
+  SyncCDespiteItsNotices();
   ASSERT_GT(place.written_bytes, written + 300'000);
 
   for (const size_t machine : {kB, kA}) {
