@@ -77,8 +77,15 @@ Task<Status> Visitor::CheckRootFile() {
 
 Status Visitor::CheckMachine() const {
   const Shared& shared = host_->shared;
+  if (attachment_.own_key().empty()) {
+    return Status::InvalidArgument(
+        "it gets no changes since `kvfs rebuild`; run `kvfs vault add` with its place to go on");
+  }
   if (attachment_.own_key() != PublicKeyOf(host_->secret())) {
     return Status::InvalidArgument("this machine has another key now; remove the vault and add it");
+  }
+  if (shared.is_read_only()) {
+    return ReadOnlyMachineError();
   }
   if (shared.caches()) {
     return ThinMachineError();
@@ -256,8 +263,10 @@ Status Visitor::UpdateView() {
     }
   }
   users.erase(host_->shared.self());
+  // An excluded machine cannot tell which of the records a recovery would take.
+  Frontier records = archive_.keyring.is_excluded() ? Frontier() : contents_.records;
   const std::lock_guard lock(mutex_);
-  view_ = {std::move(status), contents_.records, std::move(users), is_deferring_};
+  view_ = {std::move(status), std::move(records), std::move(users), is_deferring_};
   return Status::Ok();
 }
 
