@@ -43,7 +43,7 @@ constexpr auto kEveryday = std::to_array<EverydayCommand>({
 
 constexpr char kShortFooter[] = R"(
 Example: kvfs adopt ~/Documents
-`kvfs help COMMAND` explains one. `kvfs help all` has mount, pin and the rest.
+`kvfs help undo` explains one. `kvfs help all` has mount, pin and the rest.
 )";
 
 class ShortHelpFormatter final : public CLI::FormatterBase {

@@ -66,8 +66,8 @@ Result<HttpAnswer> RunToEnd(const std::string& program, const PageCommand& comma
     output += piece;
     // A command that makes changes must not be killed. It limits its output by itself.
     if (output.size() > kMaxCommandOutputBytes && !command.makes_changes) {
-      return Status::NoSpace("there is too much to show; use `kvfs " + command.arguments.front() +
-                             "` in a terminal");
+      return Status::NoSpace("there is too much to show here; use the command `" +
+                             command.arguments.front() + "` in a terminal");
     }
   }
   const int exit_code = process->Wait();
