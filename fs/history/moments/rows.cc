@@ -45,17 +45,18 @@ Result<RowKeyParts> SplitRowKey(ByteView key) {
                      .tag = static_cast<int64_t>(NumberAt(key, tag_at))};
 }
 
-Result<std::optional<pb::SavedItem>> ParseSaved(ByteView stored) {
-  std::optional<pb::SavedItem> saved;
+// Parses in place, because moving a message costs as much again.
+Status ParseSaved(ByteView stored, std::optional<pb::SavedItem>* saved) {
   if (!stored.empty() &&
-      !saved.emplace().ParseFromArray(stored.data(), static_cast<int>(stored.size()))) {
+      !saved->emplace().ParseFromArray(stored.data(), static_cast<int>(stored.size()))) {
     return MalformedRow();
   }
-  return saved;
+  return Status::Ok();
 }
 
 Result<std::optional<Bytes>> ValueOfRow(ByteView stored) {
-  KVFS_ASSIGN_OR_RETURN(auto saved, ParseSaved(stored));
+  std::optional<pb::SavedItem> saved;
+  KVFS_RETURN_IF_ERROR(ParseSaved(stored, &saved));
   if (!saved.has_value() || saved->was_absent()) {
     return std::optional<Bytes>();
   }
@@ -68,7 +69,7 @@ Origin OriginOf(const pb::SavedItem& saved) {
 }
 
 Status LoadRow(ByteView stored, Row* row) {
-  KVFS_ASSIGN_OR_RETURN(row->saved, ParseSaved(stored));
+  KVFS_RETURN_IF_ERROR(ParseSaved(stored, &row->saved));
   if (row->saved.has_value()) {
     row->first = OriginOf(*row->saved);
     if (row->saved->has_later()) {
@@ -283,8 +284,9 @@ Result<Bytes> Rows::Visit(const Bytes& begin, const Bytes& end, const Visitor& v
     rows.clear();
     for (; stored->Valid() && stored->key().starts_with(subject); stored->Next()) {
       KVFS_ASSIGN_OR_RETURN(const auto key, SplitRowKey(stored->key()));
-      Row& row = rows.emplace_back(
-          Row{.tag = key.tag, .bytes = stored->key().size() + stored->value().size()});
+      Row& row = rows.emplace_back();
+      row.tag = key.tag;
+      row.bytes = stored->key().size() + stored->value().size();
       if (loads) {
         KVFS_RETURN_IF_ERROR(LoadRow(stored->value(), &row));
       } else if (!stored->value().empty()) {

@@ -317,6 +317,15 @@ Task<FsResult<TimeSpec>> Rewinder::ListNames(const PastFile* past, const Target*
     names->merge(databases);
     co_return mtime;
   }
+  // The plan of an undo shows only its first steps, which is not worth listing a huge directory.
+  if (source_.selection != nullptr && request_.is_dry_run) {
+    constexpr size_t kNamesOfHugeDirectory = 10'000;
+    if (auto selected = source_.selection->NamesIn(target->path);
+        selected.size() >= kNamesOfHugeDirectory) {
+      *names = std::move(selected);
+      co_return mtime;
+    }
+  }
   if (past != nullptr) {
     KVFS_CO_ASSIGN_OR_RETURN(mtime, co_await past_.AddNames(past, names));
   }

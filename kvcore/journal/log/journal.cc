@@ -327,7 +327,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
     NoteAuthor(record, &change);
     AddChunksOf(record, &change);
   }
-  if (change.author != 0) {
+  if (change.author != 0) {  // by the author's clock, so that history finds the author's pauses
     change.age_micros =
         parts_.clock->WallNanos() / 1000 - versioning::MillisOf(record.time()) * 1000;
   }
