@@ -164,7 +164,7 @@ export function conflictsView({ folder }) {
     const forAll = (choice) => button(choice.label, () => resolve(folder, choice, folder), "all conflicts");
     fill(element,
       items.length > 1 && h("div.bar",
-        h("p.grow.soft", `${plural(items.length, "conflict")}${hasMore ? " or more" : ""}. For all at once:`),
+        h("p.grow.soft", hasMore ? "There may be more than these. For all that are listed:" : "For all at once:"),
         h("div.bar", [MERGE, KEEP_BOTH, NEWEST].map(forAll))),
       h("ul.card", [...rows.values()].map(({ row }) => row)),
       items.length > shownCount && button("Show more", showMore));

@@ -15,6 +15,8 @@ import { percentDecode } from "./names.js";
 import { spaceView } from "./space_view.js";
 
 const REFRESH_MILLIS = 3000;
+const MAX_REFRESH_MILLIS = 10_000;
+const REST_PER_WORK = 10;  // so that watching a large folder takes little of the processor
 const OTHER_FOLDERS_MILLIS = 15_000;
 const VIEWS = {
   changes: changesView,
@@ -93,6 +95,7 @@ async function refresh() {
   if (document.hidden || isActing()) {
     return;
   }
+  const began = performance.now();
   const error = await refreshVisit(current).catch((failure) => failure);
   if (round !== latestRound) {
     return;
@@ -103,7 +106,8 @@ async function refresh() {
     fill(container);
   }
   redrawFrame();
-  timer = setTimeout(refresh, REFRESH_MILLIS);
+  const rest = Math.min((performance.now() - began) * REST_PER_WORK, MAX_REFRESH_MILLIS);
+  timer = setTimeout(refresh, Math.max(rest, REFRESH_MILLIS));
 }
 
 function openPlace() {
