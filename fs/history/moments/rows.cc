@@ -87,12 +87,16 @@ Result<std::optional<Bytes>> ValueOfItem(ByteView stored) {
 }
 
 // Moves to the next row with a tag from `tag` on whose ck is in [begin, end), and returns that ck.
+// Stops at `end`, so that a later call can go on from there.
 Result<std::optional<Bytes>> SeekRow(replication::StoreIterator* rows, ByteView begin, ByteView end,
                                      int64_t tag) {
   for (; rows->Valid(); rows->Next()) {
     KVFS_ASSIGN_OR_RETURN(const auto key, SplitRowKey(rows->key()));
     const ByteView ck = ParseSubject(key.subject).ck;
-    if (key.tag >= tag && ck >= begin && ck < end) {
+    if (ck >= end) {
+      break;
+    }
+    if (key.tag >= tag && ck >= begin) {
       return std::optional(Bytes(ck));
     }
   }
@@ -215,7 +219,10 @@ Status Rows::ScanAt(Ino home, const Bytes& begin, const Bytes& end, uint32_t lim
   const auto rows = store()->Scan(table + begin, table + end + '\xff');
   size_t bytes = 0;
   for (Bytes next = begin;;) {
-    KVFS_ASSIGN_OR_RETURN(const std::optional<Bytes> saved, SeekRow(rows.get(), next, end, tag));
+    const Bytes shown = present->Valid() ? Bytes(present->key().substr(prefix.size())) : end;
+    // Looking further than the next present item would read all older rows again for each page.
+    const Bytes until = std::min(shown + '\0', end);
+    KVFS_ASSIGN_OR_RETURN(const std::optional<Bytes> saved, SeekRow(rows.get(), next, until, tag));
     if (!saved.has_value() && !present->Valid()) {
       return present->status();
     }
@@ -223,7 +230,6 @@ Status Rows::ScanAt(Ino home, const Bytes& begin, const Bytes& end, uint32_t lim
       reply->set_more(true);
       return Status::Ok();
     }
-    const Bytes shown = present->Valid() ? Bytes(present->key().substr(prefix.size())) : end;
     const Bytes ck = std::min(saved.value_or(end), shown);
     // An item that has changed since the moment has a row. Any other is still as it was then.
     auto found = saved == ck ? ValueOfRow(rows->value()) : ValueOfItem(present->value());
