@@ -54,7 +54,8 @@ class Page:
     def open(self, view, folder, **place):
         """Loads the page anew, so that nothing of an earlier view is left."""
         self.browser.call("Page.navigate", url="about:blank")
-        self.browser.call("Page.navigate", url=f"{self.server.url}#{query(view=view, folder=folder, **place)}")
+        fragment = query(view=view, folder=folder, **place)
+        self.browser.call("Page.navigate", url=f"{self.server.url}#{fragment}")
 
     def each(self, selector, expression="e.textContent"):
         elements = f"[...document.querySelectorAll({json.dumps(selector)})]"

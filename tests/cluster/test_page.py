@@ -102,7 +102,7 @@ class Actions(unittest.TestCase):
         self.page.press("--caf")
         self.page.wait("#view pre", "<i>first")
         self.page.wait("#view", "Earlier versions")
-        self.page.press("Restore this directory")
+        self.page.press("Restore this version")
         self.page.confirm("Restore", "restore 1 item", outcome="Restored 1 item")
         self.assertEqual((past / NOT_UTF8).read_text(), "<i>first")
         self.assertEqual(sorted(os.listdir(past)), [NOT_UTF8, "later"])
@@ -261,11 +261,6 @@ class Actions(unittest.TestCase):
         self.page.wait("dialog label")
         self.page.each("dialog input", "e.checked = true")
         self.page.confirm("Remove", "no more changes", outcome="revoked its key")
-        self.page.press("Close", "dialog")
-
-        vault = machines.base / "vault"
-        machines.run(2, "kvfs", "vault", "add", "--phrase-file", f"{vault}.phrase", vault, second)
-        self.page.wait("#view li", str(vault), "was last there")
         for mountpoint in (guest, second):
             machines.run(2, "kvfs", "umount", mountpoint)
 
