@@ -105,6 +105,7 @@ class OneMachine(VaultCase):
 
     def test_refusals_change_nothing(self):
         self.assertIn("--phrase-file", self.kvfs(1, "vault", "add", self.place, code=1))
+        self.assertIn("name it after the place", self.m.shell(1, "", f"kvfs vault add {self.place}; :", code=1))
         self.place = str(self.m.path(1, "inside"))
         self.assertIn("lies in the folder", self.add(code=1))
         self.place = str(self.disk / "unplugged" / "vault")
@@ -197,6 +198,15 @@ class OneMachine(VaultCase):
         eventually(lambda: self.m.remount(1, "-o", "bwlimit=1G"))
         self.kvfs(1, "sync")
         self.assert_recovers()
+
+    def test_recovery_of_many_directories_does_not_read_the_vault_many_times(self):
+        for number in range(480):  # together more than the reader keeps in memory
+            self.m.path(1, f"d{number}").mkdir()
+            self.m.path(1, f"d{number}", "file").write_bytes(os.urandom(200 << 10))
+        self.add()
+        script = 'kvfs recover "$1" "$2" <"$0" >&2 && grep rchar /proc/$$/io'
+        read = self.m.run(1, "sh", "-c", script, self.phrase, self.place, self.m.base / "back").stdout
+        self.assertLess(int(read.split()[1]), 3 * self.size())
 
     def test_removed_vault_is_left_alone(self):
         self.add()

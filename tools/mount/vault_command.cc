@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <iostream>
+#include <optional>
 
 #include "kvcore/base/secret_key.h"
 #include "kvcore/env/posix/blocking_wait.h"
@@ -24,9 +25,12 @@
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/durable_files.h"
+#include "tools/common/os/holders.h"
+#include "tools/common/os/mounts.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/invite_command.h"
 #include "tools/mount_daemon/options/daemon_options.h"
+#include "tools/mount_daemon/options/run_record.h"
 #include "tools/vault/open_storage.h"
 #include "tools/vault/place.h"
 
@@ -42,9 +46,9 @@ struct VaultFolder {
   admin::JournalStatus journal;
 };
 
-Result<VaultFolder> InspectFolder(const std::string& mountpoint) {
+Result<VaultFolder> InspectStore(const std::string& data_directory) {
   VaultFolder folder;
-  KVFS_ASSIGN_OR_RETURN(folder.data_directory, LocateStore(mountpoint));
+  folder.data_directory = data_directory;
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(folder.data_directory));
   folder.is_standalone = !options.contains("cluster");
   if (folder.is_standalone) {
@@ -58,6 +62,32 @@ Result<VaultFolder> InspectFolder(const std::string& mountpoint) {
   KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(folder.data_directory, request));
   folder.journal = response.journal();
   return folder;
+}
+
+Result<VaultFolder> InspectFolder(const std::string& mountpoint) {
+  KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(mountpoint));
+  return InspectStore(data_directory);
+}
+
+// The remount would refuse too, but only after the user has written the phrase down.
+Status CheckCanRemount(const std::string& data_directory) {
+  const std::optional<RunRecord> daemon = ReadRunRecord(data_directory);
+  if (!daemon.has_value()) {
+    return Status::Ok();
+  }
+  const std::optional<MountEntry> mount = MountAt(ReadMounts(), daemon->mountpoint);
+  if (!mount.has_value()) {
+    return Status::Ok();
+  }
+  for (const Holder& holder : FindHolders(*mount, Namespaces::kAll)) {
+    if (holder.pid != getpid() && holder.pid != daemon->pid) {
+      return Status::Busy("the first vault has to remount " + daemon->mountpoint + ", which " +
+                          holder.command + " (pid " + std::to_string(holder.pid) +
+                          ") uses. Leave it with `cd /`, stop the programs that use it, and name "
+                          "it after the place");
+    }
+  }
+  return Status::Ok();
 }
 
 bool IsInFolder(const std::string& path, const VaultFolder& folder) {
@@ -76,7 +106,7 @@ Status CheckFolderTakesVault(const VaultFolder& folder, const std::string& place
     return Status::Unavailable("sync is paused; run `kvfs resume` first");
   }
   if (folder.is_standalone) {
-    return Status::Ok();
+    return CheckCanRemount(folder.data_directory);
   }
   KVFS_ASSIGN_OR_RETURN(const auto thin_members, ThinMembersIfThin(folder.data_directory));
   return thin_members.has_value() ? journal::vault::ThinMachineError() : Status::Ok();
@@ -205,7 +235,7 @@ Result<int> AddVault(const VaultFlags& flags) {
   }
   if (const Status added = AskToAdd(folder, place, secret); !added.ok()) {
     // A daemon that has died may have created the vault, and then the phrase counts.
-    const Result<VaultFolder> now = InspectFolder(flags.mountpoint);
+    const Result<VaultFolder> now = InspectStore(folder.data_directory);
     if (secret.empty() || !now.ok() || UsesVault(now->journal, place)) {
       return added;
     }
