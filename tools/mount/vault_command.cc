@@ -46,7 +46,7 @@ struct VaultFolder {
   admin::JournalStatus journal;
 };
 
-Result<VaultFolder> InspectStore(const std::string& data_directory) {
+Result<VaultFolder> InspectFolderOfStore(const std::string& data_directory) {
   VaultFolder folder;
   folder.data_directory = data_directory;
   KVFS_ASSIGN_OR_RETURN(DaemonOptions options, AskForOptions(folder.data_directory));
@@ -66,7 +66,7 @@ Result<VaultFolder> InspectStore(const std::string& data_directory) {
 
 Result<VaultFolder> InspectFolder(const std::string& mountpoint) {
   KVFS_ASSIGN_OR_RETURN(const std::string data_directory, LocateStore(mountpoint));
-  return InspectStore(data_directory);
+  return InspectFolderOfStore(data_directory);
 }
 
 // The remount would refuse too, but only after the user has written the phrase down.
@@ -235,7 +235,7 @@ Result<int> AddVault(const VaultFlags& flags) {
   }
   if (const Status added = AskToAdd(folder, place, secret); !added.ok()) {
     // A daemon that has died may have created the vault, and then the phrase counts.
-    const Result<VaultFolder> now = InspectStore(folder.data_directory);
+    const Result<VaultFolder> now = InspectFolderOfStore(folder.data_directory);
     if (secret.empty() || !now.ok() || UsesVault(now->journal, place)) {
       return added;
     }
