@@ -35,8 +35,11 @@ class ReadOnly(test_joining.Household):
         self.assert_syncs(1, 2)
         for machine in (1, 2):
             nodes = json.loads(self.kvfs(machine, "machines", self.path(machine), "--json").stdout)["nodes"]
-            self.assertEqual({node["name"]: node["read_only"] for node in nodes},
+            self.assertEqual({node["name"]: node["is_read_only_member"] for node in nodes},
                              {"desktop": False, "laptop": True})
+            self.assertFalse(any(node.get("read_only") for node in nodes), "that key means a store error")
+            self.assertRegex(self.kvfs(machine, "machines", self.path(machine)).stdout,
+                             r"laptop .*\(read-only\)")
             self.assertIn("(read-only)", self.kvfs(machine, "status", self.path(machine)).stdout)
         self.assertIn("up to date (read-only)", self.kvfs(1, "sync", self.path(1)).stdout)
         self.assertIn("nothing to send", self.kvfs(2, "sync", self.path(2)).stdout)
@@ -60,6 +63,8 @@ class ReadOnly(test_joining.Household):
 
     def test_mark_outlasts_a_restart_a_rebuild_and_an_undone_removal(self):
         self.join(2, self.token)
+        peers = os.path.join(self.data(2), "kvfs.peers")
+        wait_for("the list of peers for the rebuild", lambda: "=" in (content(peers) or ""))
         self.lose(2)
         self.kvfs(2, "mount", "-o", "rw", self.path(2))
         self.assert_read_only(2)
@@ -71,9 +76,25 @@ class ReadOnly(test_joining.Household):
         self.remove(1, "--undo", "laptop")
         self.assert_syncs(1, 2, 60)
         self.join(3, self.invite())
-        wait_for("the mark", lambda: self.nodes(3).get("laptop", {}).get("read_only"))
+        wait_for("the mark", lambda: self.nodes(3).get("laptop", {}).get("is_read_only_member"))
         self.lose(1)
         self.assert_syncs(3, 2, 60)
+
+    def test_shows_a_conflict_and_leaves_it_to_the_others(self):
+        self.join(2, self.token)
+        self.join(3, self.invite())
+        self.kvfs(3, "pause", self.path(3))
+        for machine in (1, 3):
+            write(self.path(machine, "plan"), f"of machine {machine}\n")
+        self.kvfs(3, "resume", self.path(3))
+        wait_for("the conflict", lambda: "plan" in self.kvfs(2, "conflicts", self.path(2)).stdout)
+        self.assertIn("plan", self.kvfs(2, "resolve", self.path(2), code=2).stdout)
+        self.assertIn("dry run", self.kvfs(2, "undo", "--dry-run", self.path(2), code=None).stdout)
+        self.assertIn("history", self.kvfs(2, "space", self.path(2)).stdout)
+        for words in (["undo"], ["resolve", "--keep-both"], ["resolve", "--newest"], ["resolve", "--merge"]):
+            self.assertIn("is read-only on this machine", self.kvfs(2, *words, self.path(2), code=1).stderr)
+        self.kvfs(1, "resolve", "--newest", self.path(1))
+        wait_for("the choice", lambda: sorted(os.listdir(self.path(2))) == ["large", "plan"])
 
     def test_its_key_serves_no_other_program(self):
         self.join(2, self.token)

@@ -26,13 +26,17 @@ uint64_t NumberAt(ByteView key, size_t offset) {
   return number;
 }
 
+bool IsOfChunk(ByteView key) {
+  return key.size() >= kTableBytes && key[kTableBytes - 1] == static_cast<char>(Table::kChunk);
+}
+
 struct RowKeyParts {
   ByteView subject;
   int64_t tag = 0;
 };
 
 Result<RowKeyParts> SplitRowKey(ByteView key) {
-  const bool is_chunk = key.starts_with(PrefixOf(Table::kChunk));
+  const bool is_chunk = IsOfChunk(key);
   if (key.size() < kTableBytes + (is_chunk ? sizeof(client::ChunkId) : 1) + 2 * kNumberBytes + 1) {
     return MalformedRow();
   }
@@ -58,11 +62,18 @@ Result<std::optional<Bytes>> ValueOfRow(ByteView stored) {
   return std::optional(std::move(*saved->mutable_value()));
 }
 
+Origin OriginOf(const pb::SavedItem& saved) {
+  return {
+      .wall_until = saved.wall_until(), .author = saved.author(), .resumed_at = saved.resumed_at()};
+}
+
 Status LoadRow(ByteView stored, Row* row) {
   KVFS_ASSIGN_OR_RETURN(row->saved, ParseSaved(stored));
   if (row->saved.has_value()) {
-    row->wall_until = row->saved->wall_until();
-    row->author = row->saved->author();
+    row->first = OriginOf(*row->saved);
+    if (row->saved->has_later()) {
+      row->later = OriginOf(row->saved->later());
+    }
     if (row->saved->was_absent()) {
       row->saved.reset();
     }
@@ -87,6 +98,19 @@ Result<std::optional<Bytes>> SeekRow(replication::StoreIterator* rows, ByteView 
   }
   KVFS_RETURN_IF_ERROR(rows->status());
   return std::optional<Bytes>();
+}
+
+std::optional<Subject> SubjectInHome(Ino home, ByteView ck) {
+  constexpr Tag kOfTree[] = {Tag::kSelf,   Tag::kAlive, Tag::kTimes,  Tag::kHeir,  Tag::kMember,
+                             Tag::kDentry, Tag::kInode, Tag::kInline, Tag::kXattr, Tag::kBlock};
+  if (home == 0 || ck.empty() || !std::ranges::contains(kOfTree, static_cast<Tag>(ck.front()))) {
+    return std::nullopt;
+  }
+  Subject subject{.home = home, .ck = ck};
+  if (!subject.is_entry()) {
+    subject.owner = subject.tag() < Tag::kDentry ? home : keys::ParseOwner(ck).value_or(home);
+  }
+  return subject;
 }
 
 }  // namespace
@@ -129,27 +153,16 @@ Bytes RowKey(Bytes subject, int64_t tag) {
 }
 
 std::optional<Subject> SubjectOfItem(ByteView pk, ByteView ck) {
-  constexpr Tag kOfTree[] = {Tag::kSelf,   Tag::kAlive, Tag::kTimes,  Tag::kHeir,  Tag::kMember,
-                             Tag::kDentry, Tag::kInode, Tag::kInline, Tag::kXattr, Tag::kBlock};
-  const std::optional<Ino> home = keys::HomeOfPk(pk);
-  if (home.value_or(0) == 0 || ck.empty() ||
-      !std::ranges::contains(kOfTree, static_cast<Tag>(ck.front()))) {
-    return std::nullopt;
-  }
-  Subject subject{.home = *home, .ck = ck};
-  if (!subject.is_entry()) {
-    subject.owner = subject.tag() < Tag::kDentry ? *home : keys::ParseOwner(ck).value_or(*home);
-  }
-  return subject;
+  return SubjectInHome(keys::HomeOfPk(pk).value_or(0), ck);
 }
 
 Subject ParseSubject(ByteView subject) {
-  if (subject.starts_with(PrefixOf(Table::kChunk))) {
+  if (IsOfChunk(subject)) {
     return {.owner = NumberAt(subject, kTableBytes + sizeof(client::ChunkId))};
   }
   const Ino home = NumberAt(subject, kTableBytes);
   const ByteView ck = subject.substr(0, subject.size() - 1).substr(kTableBytes + kNumberBytes);
-  return SubjectOfItem(keys::DirectoryPk(home), ck).value_or(Subject{.home = kRootIno, .ck = ck});
+  return SubjectInHome(home, ck).value_or(Subject{.home = kRootIno, .ck = ck});
 }
 
 // ---- Values ----
@@ -260,12 +273,14 @@ Result<std::vector<Row>> Rows::Of(const Bytes& subject) const {
 
 Result<Bytes> Rows::Visit(const Bytes& begin, const Bytes& end, const Visitor& visit) const {
   const auto stored = store()->Scan(begin, end);
+  Bytes subject;  // these two keep their memory from one subject to the next
+  std::vector<Row> rows;
   while (stored->Valid()) {
     KVFS_ASSIGN_OR_RETURN(const auto first, SplitRowKey(stored->key()));
-    const Bytes subject(first.subject);
+    subject = first.subject;
     const Subject parsed = ParseSubject(subject);
     const bool loads = parsed.is_chunk() || parsed.is_entry() || parsed.is_record();
-    std::vector<Row> rows;
+    rows.clear();
     for (; stored->Valid() && stored->key().starts_with(subject); stored->Next()) {
       KVFS_ASSIGN_OR_RETURN(const auto key, SplitRowKey(stored->key()));
       Row& row = rows.emplace_back(

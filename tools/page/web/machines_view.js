@@ -54,16 +54,18 @@ function remove(folder, machine) {
   confirmAction({ title: `Remove ${machine.name}?`, label: "Remove", isDangerous: true, explain, perform });
 }
 
+// The size of a file that is being received is not known yet, and its name may not be either.
 function transferRow(folder, transfer) {
-  const done = transfer.size > 0 ? 1 - transfer.left_bytes / transfer.size : 0;
+  const hasSize = transfer.size !== null;
   const facts = [
-    `${size(transfer.left_bytes)} of ${size(transfer.size)} left`,
+    hasSize && `${size(transfer.left_bytes)} of ${size(transfer.size)} left`,
     transfer.bytes_per_second > 0 && `${size(transfer.bytes_per_second)}/s`,
     transfer.seconds_left !== null && `about ${duration(transfer.seconds_left)}`,
   ];
   return h("div.transfer",
-    h("p", transfer.direction === "sending" ? "Sending " : "Receiving ", name(relativeTo(folder, transfer.path))),
-    set(h("progress"), { value: done, ariaLabel: "Progress" }),
+    h("p", transfer.direction === "sending" ? "Sending " : "Receiving ",
+      transfer.path === null ? "a file" : name(relativeTo(folder, transfer.path))),
+    hasSize && set(h("progress"), { value: 1 - transfer.left_bytes / transfer.size, ariaLabel: "Progress" }),
     h("p.soft", facts.filter(Boolean).join(" · ")));
 }
 
@@ -78,16 +80,13 @@ function machineRow(folder, machine) {
     !machine.is_self && button("Remove", () => remove(folder, machine), machine.name));
 }
 
-function visitRow(machine) {
-  const visit = machine.last_visit_millis > 0 ? `last visit ${when(machine.last_visit_millis)}` : "no visit yet";
-  return h("p.soft", name(machine.name), `: ${visit}`);
-}
-
 function vaultRow(vault) {
+  const visitRow = (machine) => h("li.soft", name(machine.name),
+    machine.last_visit_millis > 0 ? ` was last there ${when(machine.last_visit_millis)}` : " has not been there yet");
   return h("li",
     h("p", h("b", name(vault.place))),
-    h("p", vault.summary),
-    vault.machines.map(visitRow));
+    h(vault.problem ? "p.warn" : "p", vault.summary),
+    h("ul", vault.machines.map(visitRow)));
 }
 
 export function machinesView({ folder, hasRing }) {
@@ -97,8 +96,7 @@ export function machinesView({ folder, hasRing }) {
     status.machines.length > 0
       ? h("ul.card", status.machines.map((machine) => machineRow(folder, machine)))
       : h("p.card.empty", "This folder is only on this machine."),
-    status.vaults?.length > 0 && h("h2", "Vaults"),
-    status.vaults?.length > 0 && h("ul.card", status.vaults.map(vaultRow)),
+    status.vaults.length > 0 && [h("h2", "Vaults"), h("ul.card", status.vaults.map(vaultRow))],
     hasRing && h("p.soft", set(h("a", "Details for operators"), { href: "ring" })),
   ];
   const refresh = ({ kind, machines, vaults }) => fillIfChanged(element, { kind, machines, vaults }, build);
