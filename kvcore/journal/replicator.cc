@@ -133,7 +133,7 @@ Status Replicator::Open() {
   }
   KVFS_RETURN_IF_ERROR(rescued_.Load());
   if (!is_enabled()) {
-    return Status::Ok();
+    return vaults_->Load();  // a rebuilt store has those of the damaged one
   }
   OnLayoutChanged();  // the previous process may have ended before it marked the journal incomplete
   KVFS_RETURN_IF_ERROR(base_.Load());
