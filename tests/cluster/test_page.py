@@ -221,7 +221,7 @@ class Actions(unittest.TestCase):
         self.addCleanup(machines.run, 2, "kvfs", "umount", third)
         machines.run(2, "kvfs", "vault", "add", "--phrase-file", machines.base / "phrase", vault, third)
         self.page.open("machines", third)
-        self.page.wait("#view li", str(vault), "up to date", ": last visit")
+        self.page.wait("#view li", str(vault), "up to date", "was last there")
 
     def test_file_in_transit_is_shown(self):
         machines.converge()
@@ -263,9 +263,6 @@ class Actions(unittest.TestCase):
         self.page.confirm("Remove", "no more changes", outcome="revoked its key")
         self.page.press("Close", "dialog")
 
-        vault = machines.base / "vault"
-        machines.run(2, "kvfs", "vault", "add", "--phrase-file", f"{vault}.phrase", vault, second)
-        self.page.wait("#view li", str(vault), "was last there")
         for mountpoint in (guest, second):
             machines.run(2, "kvfs", "umount", mountpoint)
 

@@ -206,7 +206,7 @@ class OneMachine(VaultCase):
         self.add()
         script = 'kvfs recover "$1" "$2" <"$0" >&2 && grep rchar /proc/$$/io'
         read = self.m.run(1, "sh", "-c", script, self.phrase, self.place, self.m.base / "back").stdout
-        self.assertLess(int(read.split()[1]), 3 * self.size())
+        self.assertLess(int(read.split()[1]), 4 * self.size())  # once, and two small windows for each file
 
     def test_removed_vault_is_left_alone(self):
         self.add()
