@@ -61,7 +61,6 @@ class AnyUnit:
         # git's message of the last commit is a file like any other.
         (conflict,) = (one for one in self.machines.conflicts(2) if "MSG" not in one["versions"][0]["path"])
         self.assertEqual([one["path"] for one in conflict["versions"]], [f"/{self.UNIT}", copy[1:]])
-        self.assertIn(f".conflict-{conflict['versions'][1]['machine'][:20]}-", copy)
         self.assertEqual([self.use(1, "db"), self.use_copy(1, copy)], [{"base", *side} for side in sides])
         return copy
 
@@ -78,7 +77,10 @@ class AnyUnit:
         with self.machines.apart():
             self.use(1, "db", "one")
             self.use(2, "db", "two")
-        self.assert_sides({"two"}, {"one"})
+        copy = self.assert_sides({"two"}, {"one"})
+        (loser,) = (side["machine"] for conflict in self.machines.conflicts(2)
+                    for side in conflict["versions"] if side["path"] == copy[1:])
+        self.assertIn(f".conflict-{loser[:20]}-", copy)
 
     def test_later_work_wins_on_the_machine_that_worked_before(self):
         with self.machines.apart():
