@@ -57,7 +57,8 @@ def make_files(top, files, mib, per_directory):
 
 def measure(machines, cleanups, arguments):
     base, folder, address = machines.base, machines.path(1), machines.network.address(2)
-    server = SshServer(cleanups, base / "ssh", machines.network.on(2), address, "Subsystem sftp internal-sftp\n")
+    server = SshServer(cleanups, base / "ssh", machines.network.on(2), address,
+                       "Subsystem sftp internal-sftp\n")
     machines.environment = {**ENVIRONMENT, "PATH": f"{server.bin}:{ENVIRONMENT['PATH']}",
                             "RESTIC_PASSWORD": "bench", "RESTIC_CACHE_DIR": str(base / "cache"),
                             "RESTIC_REPOSITORY": f"sftp:root@{address}:{base}/restic"}

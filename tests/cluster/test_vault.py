@@ -95,17 +95,20 @@ class OneMachine(VaultCase):
         self.m.path(1, "diary.private").write_bytes(os.urandom(2 << 20))
         self.kvfs(1, "sync")
         self.assertLess(self.size() - before, 1 << 20)
-        everything = b"".join(bytes(path.relative_to(self.disk)) + data for path, data in self.files().items())
+        everything = b"".join(bytes(path.relative_to(self.disk)) + data
+                              for path, data in self.files().items())
         for text in (b"agatha", b"letters", b"secret-recipe", self.m.path(1, "large").read_bytes()[:32]):
             self.assertNotIn(text, everything)
         words = self.phrase.read_bytes().strip()
-        self.assertFalse([path for path in self.m.data(1).rglob("*") if path.is_file() and words in path.read_bytes()])
+        self.assertFalse([path for path in self.m.data(1).rglob("*")
+                          if path.is_file() and words in path.read_bytes()])
         self.recover(self.m.base / "back")
         self.assertFalse((self.m.base / "back" / "diary.private").exists())
 
     def test_refusals_change_nothing(self):
         self.assertIn("--phrase-file", self.kvfs(1, "vault", "add", self.place, code=1))
-        self.assertIn("name it after the place", self.m.shell(1, "", f"kvfs vault add {self.place}; :", code=1))
+        in_folder = self.m.shell(1, "", f"kvfs vault add {self.place}; :", code=1)
+        self.assertIn("name it after the place", in_folder)
         self.place = str(self.m.path(1, "inside"))
         self.assertIn("lies in the folder", self.add(code=1))
         self.place = str(self.disk / "unplugged" / "vault")
@@ -118,8 +121,9 @@ class OneMachine(VaultCase):
 
     def test_terminal_has_to_type_the_phrase(self):
         near, far = os.openpty()
-        command = subprocess.Popen([*self.m.network.on(1), "kvfs", "vault", "add", self.place, self.m.path(1)],
-                                   stdin=far, stdout=far, stderr=far, env={**os.environ, **ENVIRONMENT})
+        command = subprocess.Popen(
+            [*self.m.network.on(1), "kvfs", "vault", "add", self.place, self.m.path(1)],
+            stdin=far, stdout=far, stderr=far, env={**os.environ, **ENVIRONMENT})
         self.addCleanup(lambda: (command.kill(), command.wait(), os.close(near)))
         os.close(far)
 
@@ -152,7 +156,8 @@ class OneMachine(VaultCase):
         self.fill()
         self.add()
         for doomed in (lambda: self.largest()[0].unlink(), (self.directory / "root").unlink,
-                       lambda: shutil.rmtree(self.directory / "keys"), lambda: shutil.rmtree(self.directory / "log")):
+                       lambda: shutil.rmtree(self.directory / "keys"),
+                       lambda: shutil.rmtree(self.directory / "log")):
             doomed()
             self.assertIn("altered or gone", self.kvfs(1, "sync"))
             self.assert_recovers()
