@@ -71,8 +71,7 @@ def split_commands(line: str) -> Iterator[list[str]]:
     lexer.whitespace_split = True
     for is_operator, group in itertools.groupby(lexer, lambda word: word[:1] in ("|", "&", ">")):
         words = list(itertools.dropwhile(lambda word: not re.fullmatch(PROGRAM, word), group))
-        names_any_command = words[1:2] in (["COMMAND"], [VALUE]) or words[1:] == ["help", "COMMAND"]
-        if words and not is_operator and not names_any_command:
+        if words and not is_operator and words[1:2] != ["COMMAND"]:
             yield [VALUE if re.fullmatch(r"[A-Z_]+(\.\.\.)?", word) else word for word in words]
 
 
