@@ -1,19 +1,21 @@
 // Machines that never meet, and sync through a vault.
+#include "fs/model/keys.h"
 #include "kvcore/journal/vault/phrase.h"
 #include "kvcore/journal/vault/recovery.h"
 #include "kvcore/journal/vault/sim_storage_test_support.h"
 #include "kvcore/journal/vault/vaults.h"
+#include "kvcore/model/pk_items.h"
 #include "kvcore/node/access/vault_membership.h"
 #include "tests/sim/local_first/roster_test_support.h"
 #include "tests/support/memory_local_store.h"
 #include "tests/support/seeds.h"
+#include "tests/support/whole_tree.h"
 
 namespace kvfs::sim {
 namespace {
 
 namespace vault = journal::vault;
 using vault::Depth;
-using Rows = std::map<std::string, std::string>;
 
 // A base class, so that it outlives the nodes.
 struct WithPlace {
@@ -101,15 +103,23 @@ class Vault : protected WithPlace, public FiveMachines {
     Status status;
     journal::Frontier records;
     uint64_t unreadable_files = 0;
-    Rows tree;
+    fs::derive::Items tree;
   };
 
-  static Rows TreeIn(replication::LocalStore* store) {
+  // Returns what all machines with the same records agree on. That excludes the versions of items,
+  // and a directory's times, which may be those of an arrival.
+  static fs::derive::Items TreeIn(replication::LocalStore* store) {
     const Bytes prefix = journal::TablePrefix(journal::Table::kTreeItem);
-    Rows tree;
+    const fs::FilesystemRules rules;
+    fs::derive::Items tree;
     for (auto rows = store->Scan(prefix, replication::PrefixEnd(prefix)); rows->Valid();
          rows->Next()) {
-      tree[ToHex(rows->key())] = ToHex(AsBytes(Sha256(rows->value())));
+      const auto [pk, ck] = replication::SplitItemKey(rows->key());
+      if (rules.IsDerived(pk, ck)) {
+        tree[{Bytes(pk), Bytes(ck)}] =
+            ck == fs::keys::Times() ? Bytes()
+                                    : versioning::Decode(rows->value())->siblings.front().value;
+      }
     }
     return tree;
   }
@@ -147,7 +157,9 @@ class Vault : protected WithPlace, public FiveMachines {
     ExpectHolds(recovered, confirmed_);
     for (const size_t machine : {kA, kB, kC}) {
       if (IsOn(machine) && RecordsOn(machine) == recovered.records) {
-        EXPECT_EQ(TreeIn(nodes_.node(machine)->store()), recovered.tree) << "machine " << machine;
+        EXPECT_EQ(testing::FirstDifference(TreeIn(nodes_.node(machine)->store()), recovered.tree),
+                  "")
+            << "machine " << machine;
       }
     }
   }
@@ -190,6 +202,8 @@ TEST_F(Vault, SettlesRecordsAndFreesChunksOnTheMachines) {
   Write(kB, "large", Chunks("xyz"));
   SyncAll();
   Remove(kC, "large");
+  SyncAll();
+  Sleep(120 * kSecond);  // the mounts' grace period for orphans
   SyncAll(Depth::kList, 6);
   EXPECT_EQ(CopiesOf('x'), 0U);
   for (const size_t machine : {kA, kB, kC}) {
