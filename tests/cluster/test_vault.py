@@ -162,6 +162,33 @@ class OneMachine(VaultCase):
             self.assertIn("altered or gone", self.kvfs(1, "sync"))
             self.assert_recovers()
 
+    def test_sync_repairs_altered_keys_and_root(self):
+        self.fill()
+        self.add()
+        for path in (*(self.directory / "keys").iterdir(), self.directory / "root"):
+            data = path.read_bytes()
+            path.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
+            self.assertIn("altered or gone", self.kvfs(1, "sync"))
+            self.assertEqual(path.read_bytes(), data)
+        self.assert_recovers()
+
+    def test_copy_is_refused_until_the_original_is_gone(self):
+        self.add()
+        copy = self.disk / "copy"
+        shutil.copytree(self.directory, copy)
+        self.assertIn(f"kvfs vault remove {self.place}", self.kvfs(1, "vault", "add", copy, code=1))
+        self.assertEqual(self.vault()["place"], self.place)
+        self.directory.rename(self.disk / "away")
+        self.kvfs(1, "vault", "add", copy)
+        self.assertEqual(self.vault()["place"], str(copy))
+
+    def test_phrase_is_not_written_into_another_vault(self):
+        self.add()
+        self.phrase = self.directory / "phrase"
+        self.place = str(self.disk / "second")
+        self.assertIn("nor in a vault", self.add(code=1))
+        self.assertFalse(self.phrase.exists() or os.path.exists(self.place))
+
     def test_missing_disk_is_not_filled(self):
         self.add()
         self.directory.rename(self.disk / "away")
@@ -282,6 +309,23 @@ class NeverTogether(VaultCase):
         self.assertEqual([len(self.m.conflicts(machine)) for machine in (1, 2)], [1, 1])
         self.assertEqual([one["last_visit_millis"] > 0 for one in self.vault()["machines"]], [True, True])
         self.assert_recovers()
+
+    def test_replaced_vault_has_to_be_removed_first(self):
+        self.kvfs(1, "pause")
+        self.kvfs(2, "vault", "remove", self.place)
+        shutil.rmtree(self.directory)
+        self.phrase.unlink()
+        self.add(2)
+        self.kvfs(1, "resume")
+        self.assertIn(f"kvfs vault remove {self.place}", self.add(code=1))
+        self.kvfs(1, "vault", "remove", self.place)
+        self.add()
+        self.assert_recovers()
+
+    def test_place_on_another_kvfs_mount_is_refused(self):
+        self.place = str(self.m.path(2, "vault"))
+        self.assertIn("lies on a kvfs mount", self.add(code=1))
+        self.assertFalse(os.path.exists(self.place))
 
     def test_programs_get_events(self):
         watcher = subprocess.Popen(["inotifywait", "-t", "60", "-e", "close_write", self.m.path(2, "recipe")],

@@ -99,6 +99,13 @@ Status CheckFolderTakesVault(const VaultFolder& folder, const std::string& place
   if (place.starts_with('/') && IsInFolder(place, folder)) {
     return Status::InvalidArgument(place + " lies in the folder or its store; choose another disk");
   }
+  // Two folders that hold each other's vault would grow for ever.
+  if (place.starts_with('/')) {
+    const std::optional<MountEntry> mount = MountOf(ReadMounts(), place);
+    if (mount.has_value() && mount->is_kvfs()) {
+      return Status::InvalidArgument(place + " lies on a kvfs mount; choose another disk");
+    }
+  }
   if (folder.journal.is_read_only()) {
     return journal::vault::ReadOnlyMachineError();
   }
@@ -184,9 +191,13 @@ Result<Bytes> HandOverPhrase(const std::string& file, const VaultFolder& folder,
         "a new vault has a recovery phrase that you must keep; run this command on a terminal, or "
         "pass --phrase-file FILE");
   }
-  if (!file.empty() && (IsInFolder(file, folder) || IsWithin(file, place))) {
+  const auto holds_file = [&file](const admin::VaultStatus& vault) {
+    return IsWithin(file, vault.place());
+  };
+  if (!file.empty() && (IsInFolder(file, folder) || IsWithin(file, place) ||
+                        std::ranges::any_of(folder.journal.vaults(), holds_file))) {
     return Status::InvalidArgument(
-        "the phrase must lie neither in the folder, with which it would be lost, nor in the vault");
+        "the phrase must lie neither in the folder, with which it would be lost, nor in a vault");
   }
   KVFS_RETURN_IF_ERROR(file.empty() ? ShowPhrase(secret)
                                     : WritePhraseFile(file, journal::vault::FormatPhrase(secret)));

@@ -10,6 +10,20 @@ namespace {
 
 constexpr env::JobKind kVaultJob{"vault", "sync with a vault"};
 
+// Fails if the vault is still at its place. A place that is out of reach may be gone for good.
+Task<Status> CheckHasMoved(const Host* host, pb::Attachment former) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto storage, host->options.open(former.place()));
+  const Result<Bytes> root = co_await storage->Read(kRootPath, 0, kMaxRootBytes);
+  if (root.ok() && *root == former.root()) {
+    co_return Status::InvalidArgument(
+        "that is a copy of the vault " + former.place() +
+        ", and a machine can use only one of the two. For a second vault, name a new directory. To "
+        "move this one, first run `kvfs vault remove " +
+        former.place() + "` on each machine");
+  }
+  co_return Status::Ok();
+}
+
 }  // namespace
 
 // ---- Life cycle ----
@@ -165,9 +179,15 @@ Task<Status> Vaults::Attach(pb::Attachment attachment) {
   }
   // The vault may have moved. One machine must not use it twice, or it would report for both.
   for (const Loop& loop : loops()) {
-    if (loop->visitor()->attachment().root() == attachment.root()) {
-      co_await Dismiss(loop);
+    const pb::Attachment& former = loop->visitor()->attachment();
+    if (former.root() != attachment.root()) {
+      continue;
     }
+    if (former.place() != attachment.place()) {
+      const Status moved = co_await CheckHasMoved(&host_, former);
+      KVFS_CO_RETURN_IF_ERROR(moved);
+    }
+    co_await Dismiss(loop);
   }
   KVFS_CO_ASSIGN_OR_RETURN(visitor, NewVisitor(attachment));  // with the loop's last notes
   const Status recorded = co_await Record(id, attachment.SerializeAsString());
@@ -205,6 +225,11 @@ Task<Status> Vaults::Add(std::string place, Bytes phrase_secret) {
     if (!root.ok()) {
       const Status created = co_await known->visitor()->CreateRoot();
       KVFS_CO_RETURN_IF_ERROR(created);
+    } else if (*root != known->visitor()->attachment().root() &&
+               CheckRoot(*root).code() != Code::kCorruption) {  // the visit repairs a damaged root
+      co_return Status::InvalidArgument(
+          "the place now holds another vault; to use that one, first run `kvfs vault remove " +
+          place + "`");
     }
     known->Request(Depth::kList);
     co_return Status::Ok();

@@ -112,7 +112,8 @@ Task<Result<bool>> Visitor::ExchangeKeys(Depth depth) {
   Keyring& keyring = archive_.keyring;
   Status status = co_await keyring.Read();
   KVFS_CO_RETURN_IF_ERROR(status);
-  if (depth >= Depth::kCheck) {
+  // These files are small, and one altered byte in them can make the whole vault unrecoverable.
+  if (depth >= Depth::kList) {
     status = co_await keyring.Verify();
     KVFS_CO_RETURN_IF_ERROR(status);
   }
