@@ -130,7 +130,13 @@ history::Parts VfsImpl::HistoryParts() {
                 env::Wake(options_.jobs);
                 worker_.RunNow();
               },
-          .is_open = [this](Ino ino) { return open_set_.IsOpen(ino); },
+          .is_open =  // for writing; FileManager::IsOpen() counts readers too
+              [this](Ino ino) {
+                const auto writes = [ino](const OpenFile& file) {
+                  return file.ref.ino == ino && file.is_for_writing();
+                };
+                return !handles_.AllWhere(writes).empty();
+              },
           .locked_on = [this](InodeRef ref) { return LockedOn(ref); },
           .prepare_directory = [this](InodeRef ref) { return units_.BeforeRewinding(ref); },
           .forget_name = [this](Ino directory,

@@ -19,7 +19,8 @@ class Conflicts(unittest.TestCase):
         cls.machines = machines = JoinedMachines(2)
         cls.addClassCleanup(machines.close)
         machines.shell(1, "", """
-            mkdir listed merged asked; seq 9 | tee 'listed/a b' merged/apart merged/same asked/a asked/b asked/c
+            mkdir listed merged asked
+            seq 9 | tee 'listed/a b' merged/apart merged/same asked/a asked/b asked/c
             sqlite3 listed/n.db 'create table t(a)'; printf '\\0' > merged/binary
             mkdir listed/r; cd listed/r; repository""")
         with machines.apart():
@@ -105,7 +106,8 @@ class Machines(unittest.TestCase):
         self.assertNotRegex(table.lower(), OPERATORS_WORDS)
         self.machines.shell(1, "", "head -c 100M /dev/urandom > film")
         eventually(lambda: self.assertRegex(self.machines.shell(1, "", "kvfs status ."),
-                                            r"sending /.*/film \(100(\.0)? MiB\), .*iB/s, \d+ (s|min) left"), 30)
+                                            r"sending /.*/film \(100(\.0)? MiB\), .*iB/s, \d+ (s|min) left"),
+                   30)
         eventually(lambda: check_transfer(1, "sending"), 30)
         eventually(lambda: check_transfer(2, "receiving"), 30)
 
@@ -131,7 +133,8 @@ class Machines(unittest.TestCase):
         self.machines.separate()
         self.machines.shell(1, "", "echo 1 > unsent")
         eventually(lambda: self.assertRegex(self.machines.shell(1, "", "kvfs space"), "B  kvfs remove "))
-        self.assertIn("2: not checked, because it is offline", self.machines.shell(1, "", "kvfs scrub", code=2))
+        self.assertIn("2: not checked, because it is offline",
+                      self.machines.shell(1, "", "kvfs scrub", code=2))
         for log in self.machines.data(1).glob("[0-9]*.log"):
             self.machines.run(1, "kvfs-admin", "engine", "dump", log)
 

@@ -104,7 +104,8 @@ class Standalone(OnAMount, unittest.TestCase):
         self.assertEqual([(one["change"], one["size"]) for one in versions],
                          [("truncated", 2), ("written", 3), ("replaced", 5), ("deleted", 2)])
         lines = self.shell("kvfs history f").splitlines()[1:]
-        self.assertEqual([line.split()[2] for line in lines], ["created", "saved", "saved", "saved", "deleted"])
+        self.assertEqual([line.split()[2] for line in lines],
+                         ["created", "saved", "saved", "saved", "deleted"])
         listed = [shlex.quote(line[:19]) for line in lines[1:]]
         self.assertEqual([self.shell(f"kvfs history f --print --at {when}") for when in listed],
                          ["1\n", "22\n", "22\n3\n", "3\n"])

@@ -40,7 +40,8 @@ class Undo(unittest.TestCase):
         return json.loads(self.on(1, "kvfs history --json --groups"))["groups"]
 
     def test_each_kind_of_change_is_undone_and_so_is_the_undo(self):
-        self.given("mkdir -p tree/empty moved; echo 1 | tee tree/f moved/f saved renamed mode; seq 99999 > big")
+        self.given("mkdir -p tree/empty moved; echo 1 | tee tree/f moved/f saved renamed mode; "
+                   "seq 99999 > big")
         before = harness.describe_tree(self.path, times=False)
         self.on(1, "rm -r tree; mv moved there; echo 2 > there/f; echo 2 > saved; mv renamed other; "
                    "chmod 600 mode; echo 2 >> big; mkdir new; echo 2 > new/f")
@@ -94,7 +95,8 @@ class Undo(unittest.TestCase):
         self.on(1, "for i in $(seq 50); do rm $i; done")
         listing = json.loads(self.on(1, "kvfs history --json --limit 3"))
         self.assertEqual(listing["count"], 50)
-        self.assertEqual([one["path"] for one in listing["versions"]], [f"{self.path}/{i}" for i in (48, 49, 50)])
+        self.assertEqual([one["path"] for one in listing["versions"]],
+                         [f"{self.path}/{i}" for i in (48, 49, 50)])
 
     def test_terminal_is_asked_and_saves_made_meanwhile_stay(self):
         self.given("echo 0 | tee a b")
@@ -131,6 +133,27 @@ class Undo(unittest.TestCase):
         self.assertIn("Nothing was changed", self.on(1, "kvfs undo", code=1))
         connection.close()
         self.assertEqual(self.on(1, "kvfs undo > /dev/null; sqlite3 db 'select count(*) from t'"), "0\n")
+
+    def test_file_that_is_open_for_writing_is_refused_and_a_reader_is_no_obstacle(self):
+        self.given("echo 1 > f")
+        with open(self.path / "f", "ab", buffering=0) as writer:
+            writer.write(b"2\n")
+            self.assertIn("Nothing was changed", self.on(1, "kvfs undo", code=1))
+            writer.write(b"3\n")
+        self.assertEqual(self.on(1, "cat f"), "1\n2\n3\n")
+        with open(self.path / "f", "rb"):
+            self.on(1, "kvfs undo")
+        self.assertNotIn("3", self.on(1, "cat f"))
+
+    def test_edit_just_before_a_resolve_returns(self):
+        self.given("echo 0 > x")
+        with self.machines.apart():
+            for machine in (1, 2):
+                self.on(machine, f"echo by {machine} > x")
+        self.on(1, "echo mine >> x; kvfs resolve x.conflict-* --keep")
+        self.assertNotIn("mine", self.on(1, "cat x"))
+        self.on(1, "kvfs undo")
+        self.assertIn("mine", self.on(1, "cat x"))
 
     def test_history_on_a_terminal_and_a_copy_of_one_file(self):
         self.given("echo 1 > f")

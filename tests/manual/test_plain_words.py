@@ -19,7 +19,8 @@ class PlainWords(unittest.TestCase):
     def test_guides(self):
         pages = [*DOC.glob("start/*.md"), *DOC.glob("guides/*.md")]
         self.assertGreater(len(pages), 10)
-        self.assertEqual([f"{page.name}: {line}" for page in pages for line in offences(page.read_text())], [])
+        self.assertEqual([f"{page.name}: {line}" for page in pages for line in offences(page.read_text())],
+                         [])
 
     def test_the_check_itself(self):
         self.assertEqual(len(offences("run `kvfs-admin fsck`\nNode 2\nnew inodes\na quorum")), 4)

@@ -4,10 +4,13 @@
 
 #include <algorithm>
 #include <cstring>
+#include <functional>
 #include <utility>
 
 #include "fs/resolver/conflict_resolver.h"
 #include "fs/fsck/fsck.h"
+#include "fs/history/restore/history.h"
+#include "fs/history/restore/moment_client.h"
 #include "fs/model/keys.h"
 #include "fs/names/paths.h"
 #include "fs/admin/cluster_check.h"
@@ -44,6 +47,23 @@ const char* TypeName(uint32_t mode) {
     default:
       return "file";
   }
+}
+
+// Commits buffered writes and marks the present, so that an undo of what follows returns to it.
+Task<fs::Errno> MarkBeforeSettling(fs::Vfs* vfs, client::Client* client) {
+  const std::function<Task<fs::Errno>()> nothing = []() -> Task<fs::Errno> {
+    co_return fs::Errno();
+  };
+  const fs::Errno published = co_await vfs->WhileStill(nothing);
+  KVFS_CO_RETURN_IF_ERROR(published);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto setting, co_await vfs->history()->Reach());
+  if (!setting.has_value() || setting->keep_micros() == 0 || !setting->uses_moments()) {
+    co_return fs::Errno();
+  }
+  fs::pb::MomentRequest request;
+  request.set_mark(true);
+  const auto marked = co_await fs::history::AskMoments(client, 0, &request);
+  co_return marked.ok() ? fs::Errno() : marked.error();
 }
 
 void Fill(const fs::Explanation& found, admin::ExplainResponse* out) {
@@ -344,6 +364,17 @@ Task<AdminResponse> FilesystemAdmin::Check(AdminRequest request) {
 Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) {
   constexpr size_t kMostListed = 1000;
   constexpr uint32_t kMostBytes = 1u << 20;
+  // A command sends this once before it settles anything, so that one undo takes all of it back.
+  if (request.only_count() && request.action() != admin::ConflictsRequest::LIST) {
+    const fs::Errno marked = co_await MarkBeforeSettling(vfs_, client_);
+    if (!marked.ok()) {
+      co_return ops::ErrorResponse(
+          FromErrno(marked).Annotate("cannot save the present state, so nothing was resolved"));
+    }
+    AdminResponse ready;
+    ready.mutable_conflicts();
+    co_return ready;
+  }
   if (request.only_count()) {
     co_return co_await CountConflicts(client_, kMostListed);
   }

@@ -37,6 +37,14 @@ Result<admin::ConflictsResponse> OpenConflictsAt(const MountedPath& place) {
   return response.conflicts();
 }
 
+// Has the daemon put the present into history, with the edits of the last seconds.
+Status AnnounceSettling(const std::string& data_directory) {
+  ops::AdminRequest request;
+  request.mutable_conflicts()->set_only_count(true);
+  request.mutable_conflicts()->set_action(admin::ConflictsRequest::KEEP_BOTH);
+  return Ask(data_directory, request).status();
+}
+
 // What is done to one item.
 struct Decision {
   ResolveChoice choice = ResolveChoice::kNone;
@@ -154,7 +162,7 @@ class ItemResolver {
     }
   }
 
-  void AskAndApply(const std::vector<ConflictItem>& items) {
+  void AskAndApply(const std::vector<ConflictItem>& items, const std::string& data_directory) {
     bool has_quit = false;
     for (const ConflictItem& item : items) {
       const std::vector<std::string> shown = StampsOf(item);
@@ -164,6 +172,10 @@ class ItemResolver {
         Leave(item.path, "skipped");
       } else if (StampsOf(item) != shown) {
         Leave(item.path, "it has changed since it was shown; run the command again");
+      } else if (const Status ready =
+                     flags_.dry_run ? Status::Ok() : AnnounceSettling(data_directory);
+                 !ready.ok()) {
+        Leave(item.path, ready.message());
       } else {
         Apply(item, *decision);
       }
@@ -321,6 +333,9 @@ Result<int> ResolveCommand(const ResolveFlags& flags) {
   }
   ItemResolver resolver(flags);
   if (flags.choice != ResolveChoice::kNone) {
+    if (!flags.dry_run && !items.empty()) {
+      KVFS_RETURN_IF_ERROR(AnnounceSettling(place.data_directory));
+    }
     for (const ConflictItem& item : items) {
       resolver.Apply(item, {.choice = flags.choice,
                             .path = HasSideAt(item, place.path) ? place.path : item.path});
@@ -330,7 +345,7 @@ Result<int> ResolveCommand(const ResolveFlags& flags) {
       resolver.Leave(item.path, "no choice was given");
     }
   } else if (CanAsk()) {
-    resolver.AskAndApply(items);
+    resolver.AskAndApply(items, place.data_directory);
   } else {
     PrintItems(items);
     return items.empty() ? kExitOk : kExitProblems;
