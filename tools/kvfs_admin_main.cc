@@ -340,6 +340,9 @@ class Commands {
     if (resolve.path.empty()) {
       return Status::InvalidArgument("PATH is required; `kvfs-admin conflicts list` shows the files");
     }
+    if (!resolve.merge.prints) {
+      KVFS_RETURN_IF_ERROR(PrepareToResolve(resolve.path));
+    }
     switch (resolve.choice) {
       case ResolveChoice::kGit:
         return ResolveGitCommand(flags_, resolve.path);

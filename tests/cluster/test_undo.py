@@ -146,11 +146,17 @@ class Undo(unittest.TestCase):
         self.assertNotIn("3", self.on(1, "cat f"))
 
     def test_edit_just_before_a_resolve_returns(self):
+        self.assert_edit_returns_after("kvfs resolve")
+
+    def test_edit_just_before_an_operators_resolve_returns(self):
+        self.assert_edit_returns_after("kvfs-admin conflicts resolve")
+
+    def assert_edit_returns_after(self, command):
         self.given("echo 0 > x")
         with self.machines.apart():
             for machine in (1, 2):
                 self.on(machine, f"echo by {machine} > x")
-        self.on(1, "echo mine >> x; kvfs resolve x.conflict-* --keep")
+        self.on(1, f"echo mine >> x; {command} x.conflict-* --keep")
         self.assertNotIn("mine", self.on(1, "cat x"))
         self.on(1, "kvfs undo")
         self.assertIn("mine", self.on(1, "cat x"))

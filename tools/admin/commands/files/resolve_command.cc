@@ -305,6 +305,11 @@ Result<int> ConflictItemsCommand(const std::string& path, uint32_t limit, bool j
   return kExitOk;
 }
 
+Status PrepareToResolve(const std::string& path) {
+  const Result<MountedPath> place = LocatePath(path, /*follows_link=*/false);
+  return place.ok() ? AnnounceSettling(place->data_directory) : Status::Ok();
+}
+
 Result<int> ResolveCommand(const ResolveFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, /*follows_link=*/false));
   if (flags.choice == ResolveChoice::kDiff) {
