@@ -134,7 +134,10 @@ void Deriver::NoteChunks(Node* file, const pb::FactChange& change, const pb::Sta
       }
     }
   }
-  if (!released.empty() || !named.empty()) {
+  // A spare content is not fetched while work hides it, and may show once that is spare too.
+  const bool may_uncover =
+      kind == pb::Fact::SPARE && ValuesOf(facts.own, pb::Fact::CONTENT).size() > 1;
+  if (!released.empty() || !named.empty() || may_uncover) {
     workspace_->NoteContents(facts.ref, released);
   }
 }

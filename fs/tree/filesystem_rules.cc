@@ -17,6 +17,20 @@
 namespace kvfs::fs {
 namespace {
 
+// Whether the content was deleted, and concurrent work has taken its place. No machine shows it
+// then, and all may have freed it, although the file lives.
+bool IsDisplacedSpare(const derive::InodeFacts& file, const pb::Fact& content) {
+  const auto has = [&](pb::Fact::Kind kind, const pb::Fact& target) {
+    return derive::FindAnnotation(file.own, kind, target) != nullptr;
+  };
+  const auto is_finished_work = [&](const pb::Fact* other) {
+    return !has(pb::Fact::SPARE, *other) && !has(pb::Fact::PIN, *other) &&
+           derive::DraftWriterOf(file, *other) == 0;
+  };
+  return has(pb::Fact::SPARE, content) && !has(pb::Fact::PIN, content) &&
+         std::ranges::any_of(derive::ValuesOf(file.own, pb::Fact::CONTENT), is_finished_work);
+}
+
 Result<pb::FactChanges> ParseFacts(ByteView facts) {
   pb::FactChanges changes;
   if (!changes.ParseFromArray(facts.data(), static_cast<int>(facts.size()))) {
@@ -226,7 +240,8 @@ Result<std::vector<client::ChunkDrop>> FilesystemRules::TopChunks(uint64_t ino, 
   const bool is_alive = derive::WantsName(file);
   std::vector<client::ChunkDrop> chunks;
   for (const pb::Fact* content : derive::ValuesOf(file.own, pb::Fact::CONTENT)) {
-    if (kept != Kept::kUnlessDeleted || !derive::IsDeletedContent(file, *content)) {
+    if (kept != Kept::kUnlessDeleted ||
+        (!derive::IsDeletedContent(file, *content) && !IsDisplacedSpare(file, *content))) {
       derive::AddTopChunks(file.ref, content->record(), &chunks);
     }
   }

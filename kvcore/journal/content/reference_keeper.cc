@@ -61,7 +61,10 @@ Result<ReferenceKeeper::Need> ReferenceKeeper::NeedOf(const pb::PendingDrop& dro
   const client::ChunkDrop chunk{IdOf(drop.reference()), RefOf(drop.reference())};
   // A mount that frees a deleted file ahead of its facts guards the drops.
   const Kept kept = drop.has_guard() ? Kept::kUnlessDeleted : Kept::kWithAncestor;
-  KVFS_ASSIGN_OR_RETURN(const Chunks tops, shared_.journal->tree()->TopChunks(chunk.ref, kept));
+  KVFS_ASSIGN_OR_RETURN(Chunks tops, shared_.journal->tree()->TopChunks(chunk.ref, kept));
+  if (drop.has_guard() && !tops.empty()) {  // it has come back, so its deleted content may show
+    KVFS_ASSIGN_OR_RETURN(tops, shared_.journal->tree()->TopChunks(chunk.ref, Kept::kAll));
+  }
   return Find(chunk, tops);
 }
 
