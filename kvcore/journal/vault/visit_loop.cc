@@ -12,7 +12,7 @@ constexpr int64_t kFirstBatchMicros = 4 * kSecondMicros;
 constexpr int64_t kLongestBatchMicros = 60 * kSecondMicros;
 // Between two looks for the changes of an unreachable machine, while this one is in use.
 constexpr int64_t kActivePollMicros = 15 * kSecondMicros;
-constexpr int64_t kListMicros = 6 * 3600 * kSecondMicros;
+constexpr int64_t kListMicros = kSecondMicros * 6 * 3600;
 constexpr int64_t kFirstRetryMicros = 5 * kSecondMicros;
 constexpr int64_t kLongestRetryMicros = 600 * kSecondMicros;
 
