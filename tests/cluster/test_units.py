@@ -56,11 +56,13 @@ class AnyUnit:
         self.machines.check_one_tree()
         return self.machines.shell(1, "", "find -type d -name '*.conflict-*'").split()
 
-    def assert_sides(self, *sides):
+    def assert_sides(self, *sides, names_machine=False):
         (copy,) = self.settle()
         # git's message of the last commit is a file like any other.
         (conflict,) = (one for one in self.machines.conflicts(2) if "MSG" not in one["versions"][0]["path"])
         self.assertEqual([one["path"] for one in conflict["versions"]], [f"/{self.UNIT}", copy[1:]])
+        if names_machine:  # first, because using a copy may move it
+            self.assertIn(f".conflict-{conflict['versions'][1]['machine'][:20]}-", copy)
         self.assertEqual([self.use(1, "db"), self.use_copy(1, copy)], [{"base", *side} for side in sides])
         return copy
 
@@ -77,10 +79,7 @@ class AnyUnit:
         with self.machines.apart():
             self.use(1, "db", "one")
             self.use(2, "db", "two")
-        copy = self.assert_sides({"two"}, {"one"})
-        (loser,) = (side["machine"] for conflict in self.machines.conflicts(2)
-                    for side in conflict["versions"] if side["path"] == copy[1:])
-        self.assertIn(f".conflict-{loser[:20]}-", copy)
+        self.assert_sides({"two"}, {"one"}, names_machine=True)
 
     def test_later_work_wins_on_the_machine_that_worked_before(self):
         with self.machines.apart():
