@@ -193,7 +193,9 @@ Task<env::PassResult> IdAllocator::FillReserve() {
       status = co_await parts_.reserve->PutBy(*block);
     }
   }
-  co_return env::CheckedUnless(env::IsUnanswered(status) ? Status::Ok() : status);
+  // A read-only member is refused numbers, and needs none.
+  const bool is_expected = env::IsUnanswered(status) || status.code() == Code::kReadOnly;
+  co_return env::CheckedUnless(is_expected ? Status::Ok() : status);
 }
 
 // ---- counters --------------------------------------------------------------

@@ -43,9 +43,6 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
   const Status enabled = co_await replicator->EnableCluster();
   KVFS_CO_RETURN_IF_ERROR(enabled);
   co_await replicator->AwaitFirstTree();
-  if (replicator->shared().is_read_only()) {
-    parts.reserve = nullptr;  // it creates no inodes, and the others would refuse it numbers
-  }
   KVFS_CO_ASSIGN_OR_RETURN(auto trunk,
                            co_await Trunk::Session::Open(replicator->trunk(), options.cluster,
                                                          std::move(cluster_id), parts));

@@ -239,6 +239,7 @@ TEST_F(Vault, KeepsTheContentOfAFileThatAnEditBringsBack) {
   EXPECT_EQ(Sync(kA, Depth::kTidy), "");
   EXPECT_GT(StatusOf(kA).retired_bytes(), 1'000'000U);
   nodes_.node(kB)->SetPaused(false);
+  EXPECT_EQ(Sync(kB), "");  // first, because the vault lacks the content until B has uploaded it
   SyncAll(Depth::kTidy);
   ExpectRecovery();
   EXPECT_TRUE(Shows(kC, "doc", content.replace(0, 4, "edit")));
