@@ -51,6 +51,7 @@ Status AddWrite(Ino home, const client::Write& write, CommitItems* items) {
     KVFS_ASSIGN_OR_RETURN(writes->times, DecodeTimes(write.value));
   } else if (is_put) {
     KVFS_ASSIGN_OR_RETURN(writes->record, DecodeInode(write.value));
+    writes->is_removed = tag == Tag::kGrave;
   } else {
     writes->is_forgotten = true;
   }

@@ -16,6 +16,7 @@ bool IsDerivedItem(ByteView pk, ByteView ck);
 struct InodeWrites {
   InodeRef ref;
   std::optional<pb::Inode> record;  // or the tombstone of a directory
+  bool is_removed = false;          // `record` is a tombstone
   bool is_forgotten = false;        // its record or tombstone is erased for good
   std::optional<Bytes> content;     // of c/<ino>; empty if that is erased
   std::map<Bytes, std::optional<Bytes>> xattrs;

@@ -8,6 +8,7 @@
 #include "fs/model/lineage.h"
 #include "fs/model/names.h"
 #include "fs/tree/arrival_times.h"
+#include "fs/tree/burst_rule.h"
 #include "fs/tree/file_chunks.h"
 #include "fs/tree/old_facts.h"
 #include "fs/tree/salvage.h"
@@ -71,6 +72,10 @@ Result<client::Translation> FilesystemRules::Translate(const std::vector<client:
     derive::ShowArrivalTimes(std::nullopt, &draft.workspace());
   }
   return draft.Finish();
+}
+
+std::unique_ptr<client::BurstRule> FilesystemRules::NewBurstRule() const {
+  return std::make_unique<derive::BurstRule>();
 }
 
 Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client::RecordId& record,

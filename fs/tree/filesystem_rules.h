@@ -19,6 +19,7 @@ class FilesystemRules : public client::TreeRules {
   Result<client::Translation> Translate(const std::vector<client::Txn>& txns,
                                         const client::RecordId& record,
                                         client::TreeReader* tree) const override;
+  std::unique_ptr<client::BurstRule> NewBurstRule() const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,
                                     client::TreeReader* tree) const override;
   Result<client::TreeEffects> ApplyNextPart(client::TreeReader* tree) const override;

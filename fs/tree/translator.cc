@@ -64,6 +64,16 @@ bool HaveSameAttributes(const pb::Inode& a, const pb::Inode& b) {
   return AttributesPart(a).SerializeAsString() == other.SerializeAsString();
 }
 
+// A mount joins the times of a directory's entries into the record that it reads, and writes them
+// back when it counts the subdirectories. That is no change of the attributes.
+pb::Inode WithTimes(pb::Inode directory, const std::optional<pb::DirectoryTimes>& times) {
+  if (times.has_value()) {
+    JoinTime(directory.mutable_mtime(), times->mtime());
+    JoinTime(directory.mutable_ctime(), times->ctime());
+  }
+  return directory;
+}
+
 class Translator {
  public:
   Translator(const CommitItems& commit, RecordDraft* draft)
@@ -158,8 +168,7 @@ class Translator {
       const auto times =
           DecodeTimes(workspace_->ItemBefore(ItemOf(ref.ino, keys::Times())).value_or("?"));
       if (times.ok()) {
-        JoinTime(record->mutable_mtime(), times->mtime());
-        JoinTime(record->mutable_ctime(), times->ctime());
+        return WithTimes(std::move(*record), *times);
       }
     }
     return std::move(*record);
@@ -546,7 +555,9 @@ class Translator {
     }
     const pb::Inode* const after = operation->after();
     const bool changes_record =
-        after != nullptr && (!operation->before || !HaveSameAttributes(*operation->before, *after));
+        after != nullptr &&
+        (!operation->before || !HaveSameAttributes(WithTimes(*operation->before, writes.times),
+                                                   WithTimes(*after, writes.times)));
     for (Node* const member : members) {
       if (changes_record) {
         WriteDirectoryAttributes(member, directory, *operation);

@@ -66,6 +66,7 @@ class Workspace {
 
   void Fail(Status status);
   bool ok() const { return status_.ok(); }
+  const Status& status() const { return status_; }
   Result<client::TreeEffects> Finish();
 
  private:

@@ -89,6 +89,18 @@ class CopyFilter {
   virtual Result<Bytes> FilterRow(ByteView key, Bytes value) = 0;
 };
 
+// Decides which commits may form one *burst*: the mount reads their items as they were written, and
+// they are translated later, as one commit with the last value of each item. The tree does not
+// change during the life of a rule.
+class BurstRule {
+ public:
+  virtual ~BurstRule() = default;
+
+  // Returns whether the commit may follow those that it has admitted. It is not asked again after
+  // false. Fails like TreeRules::Translate().
+  virtual Result<bool> Admit(const std::vector<Txn>& txns, TreeReader* tree) = 0;
+};
+
 // Implementations read no clock, chunk or peer. Thread-safe.
 class TreeRules {
  public:
@@ -102,6 +114,7 @@ class TreeRules {
   // preconditions. Fails with kInvalidArgument if the writes make no sense.
   virtual Result<Translation> Translate(const std::vector<Txn>& txns, const RecordId& record,
                                         TreeReader* tree) const = 0;
+  virtual std::unique_ptr<BurstRule> NewBurstRule() const = 0;
 
   // Returns the effects of another machine's record, which must follow all records that its author
   // had. Fails with kCorruption if the facts are malformed.

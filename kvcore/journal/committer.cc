@@ -191,6 +191,8 @@ Task<Status> Committer::AwaitPeers() {
   if (!options_.sync_majority) {
     co_return Status::Ok();
   }
+  const Status flushed = co_await parts_.replicator->Flush();
+  KVFS_CO_RETURN_IF_ERROR(flushed);
   shared_.progress->NoteUrgency();
   const Progress& progress = *shared_.progress;
   const Frontier records = progress.Own(Stage::kDurable);

@@ -41,7 +41,7 @@ class Committer {
 
   // As Client::Submit(). The node must have its tree.
   Task<client::CommitResult> Submit(client::Commit* commit, Author author, Order order);
-  // With `sync_majority`, waits until the other members have this node's durable records.
+  // With `sync_majority`, waits until the other members have this node's commits.
   Task<Status> AwaitPeers();
 
  private:

@@ -15,6 +15,8 @@ Task<Status> JournalReplica::RefreshLocks(Bytes pk) {
 }
 
 Task<Status> JournalReplica::Release(int64_t timeout_micros) {
+  const Status sealed = co_await shared_.journal->Seal();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   const Status held = co_await replicator_->Publish(shared_.Now() + timeout_micros);
   if (held.code() != Code::kUnavailable) {
     co_return held;
@@ -56,6 +58,8 @@ Task<Result<std::vector<client::WorkItem>>> JournalReplica::RunnableJobs(int64_t
   if (shared_.mode() == Mode::kCatchingUp) {
     co_return std::vector<client::WorkItem>();
   }
+  const Status sealed = co_await shared_.journal->SealJobs();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   co_return replicator_->job_index()->Runnable(now_millis, limit);
 }
 
@@ -92,14 +96,17 @@ uint64_t JournalReplica::isolation() const {
 }
 
 Task<Result<std::vector<uint64_t>>> JournalReplica::HoldersOf(client::ItemKey key) {
+  const Status sealed = co_await shared_.journal->Seal();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   KVFS_CO_ASSIGN_OR_RETURN(const std::optional<client::Item> item,
                            shared_.journal->tree()->Get(key.pk, key.ck));
   const Journal::Extent extent = shared_.journal->extent();
   Frontier records;  // that wrote the item and that some member may lack
   for (const client::Sibling& one :
        item.has_value() ? item->siblings : std::vector<client::Sibling>()) {
-    if (CountOf(extent.applied, one.dot.epoch) > 0 && !Has(extent.floor, one.dot)) {
-      Raise(&records, one.dot.epoch, one.dot.counter);
+    const Dot record = RecordOfItem(one.dot);
+    if (CountOf(extent.applied, record.epoch) > 0 && !Has(extent.floor, record)) {
+      Raise(&records, record.epoch, record.counter);
     }
   }
   std::vector<uint64_t> holders = shared_.members->Get()->nodes;

@@ -65,6 +65,8 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
 Task<void> LocalFirstClient::Close() {
   constexpr int64_t kLingerMicros = 2'000'000;
   replicator_->SetListener(0, {});
+  // If it fails, the next start finds the commits, and reports what is wrong.
+  (void)(co_await replicator_->Flush()).ok();
   // Peers fetch the last records within a round trip, but only while this node runs.
   const Progress& progress = *shared_.progress;
   const Frontier records = progress.Own(Stage::kDurable);
@@ -90,6 +92,8 @@ bool LocalFirstClient::IsAtHand(ByteView pk) const {
 Task<Result<LocalFirstClient::Server>> LocalFirstClient::FindServer() {
   client::TreeClient* const server = trunk_->server();
   if (!has_tree()) {
+    const Status sealed = co_await shared_.journal->Seal();
+    KVFS_CO_RETURN_IF_ERROR(sealed);
     env::Wake(shared_.jobs);
     ++begun_calls_;
     const Journal::Extent extent = shared_.journal->extent();
@@ -129,7 +133,7 @@ Result<std::optional<client::Item>> LocalFirstClient::GetLocked(const client::It
   KVFS_RETURN_IF_ERROR(replication::CheckUserPk(key.pk));
   KVFS_RETURN_IF_ERROR(replication::CheckUserCk(key.ck));
   if (!tree().rules()->IsExact(key.pk, key.ck)) {
-    return tree().Get(key.pk, key.ck);
+    return shown().Get(key.pk, key.ck);
   }
   KVFS_ASSIGN_OR_RETURN(const ExactItem item, ExactItem::Read(*replicator_->trunk(), tree(), key));
   return item.Shown();
@@ -149,7 +153,7 @@ Result<std::vector<std::optional<client::Item>>> LocalFirstClient::ReadItems(
 Result<client::ScanPage> LocalFirstClient::ReadRange(ByteView pk, ByteView begin, ByteView end,
                                                      uint32_t limit) {
   KVFS_RETURN_IF_ERROR(replication::CheckUserPk(pk));
-  return ReadWholeTree(shared_.journal, [&] { return tree().Scan(pk, begin, end, limit); });
+  return ReadWholeTree(shared_.journal, [&] { return shown().Scan(pk, begin, end, limit); });
 }
 
 // It does not wait for the write lock, because the cache's evictor reads while it holds that.
@@ -327,9 +331,13 @@ Task<Result<client::SpaceInfo>> LocalFirstClient::Space() {
 }
 
 Task<Result<Bytes>> LocalFirstClient::AskHistory(uint64_t node, Bytes request) {
-  return node == 0 || node == shared_.self()
-             ? shared_.journal->history()->Serve(std::move(request), /*joined_wall_micros=*/0)
-             : trunk_->server()->AskHistory(node, std::move(request));
+  if (node != 0 && node != shared_.self()) {
+    co_return co_await trunk_->server()->AskHistory(node, std::move(request));
+  }
+  const Status sealed = co_await shared_.journal->Seal();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
+  co_return co_await shared_.journal->history()->Serve(std::move(request),
+                                                       /*joined_wall_micros=*/0);
 }
 
 // ---- Jobs ----
@@ -339,6 +347,8 @@ Task<Result<std::vector<client::WorkItem>>> LocalFirstClient::DueWork(int64_t no
   if (!has_tree()) {
     co_return co_await trunk_->server()->DueWork(now_millis, limit);
   }
+  const Status sealed = co_await shared_.journal->SealJobs();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   co_return replicator_->job_index()->Due(now_millis, limit);
 }
 
@@ -354,6 +364,8 @@ Task<Result<bool>> LocalFirstClient::IsWhole(Bytes /*pk*/) {
   if (!progress.ReachesAll()) {
     co_return false;
   }
+  const Status sealed = co_await shared_.journal->Seal();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   const int64_t deadline = shared_.Now() + options_.cluster.merge_micros;
   const Status caught_up = co_await replicator_->CatchUp(deadline);
   const Frontier records = shared_.journal->extent().applied;

@@ -90,6 +90,7 @@ class LocalFirstClient final : public client::ForwardingClient,
   int64_t Deadline() const { return shared_.Now() + options_.cluster.timeout_micros; }
   bool is_remote() const { return shared_.mode() == Mode::kRemote; }
   const TreeStore& tree() const { return *shared_.journal->tree(); }
+  const Burst& shown() const { return *shared_.journal->burst(); }
 
   Result<std::optional<client::Item>> GetLocked(const client::ItemKey& key);
   Task<Result<std::vector<std::optional<client::Item>>>> ReadWhenWhole(

@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "kvcore/journal/committer.h"
 #include "kvcore/journal/vault/vaults.h"
 #include "kvcore/model/cluster_items.h"
 #include "kvcore/model/cluster_settings.h"
@@ -164,6 +165,9 @@ void Replicator::Start() {
 
 void Replicator::StartSync() {
   parts_.jobs->scheduler()->AllowIdle();
+  if (journal_.has_unsealed()) {
+    sealer_.SealSoon();
+  }
   connector_.Start();
   tasks_.Post(env::Priority::kForeground, [this] { return TrackMajority(); });
   pruner_.job()->Start();
@@ -591,19 +595,21 @@ Mode Replicator::mode() const {
 }
 
 Replicator::Summary Replicator::Summarize() const {
+  const uint64_t unsealed = journal_.has_unsealed() ? 1 : 0;  // first, or a seal could hide it
   const Journal::Extent extent = journal_.extent();
   Summary summary{.mode = mode(),
-                  .unmerged = Distance(extent.applied, progress_.Own(Stage::kMerged)),
+                  .unmerged = unsealed + Distance(extent.applied, progress_.Own(Stage::kMerged)),
                   .peers = lag_.Measure(),
                   .conversion = converter_.progress()};
   for (PeerLag& peer : summary.peers) {  // the base counts as one change
-    peer.behind.changes += base_.IsSharedWith(peer.node) ? 0 : 1;
+    peer.behind.changes += unsealed + (base_.IsSharedWith(peer.node) ? 0 : 1);
   }
   return summary;
 }
 
 bool Replicator::HasUnmergedRecords() const {
-  return !CoversAll(progress_.Own(Stage::kMerged), journal_.extent().applied);
+  return journal_.has_unsealed() ||
+         !CoversAll(progress_.Own(Stage::kMerged), journal_.extent().applied);
 }
 
 bool Replicator::HasBaseOf(env::NodeId node) const {
@@ -679,12 +685,26 @@ Task<replication::CommitResult> Replicator::Append(const replication::Commit* co
   replication::CommitResult result = co_await journal_.Append(commit, missing, author);
   if (!result.status.ok()) {
     result.versions.clear();
+    co_return result;
+  }
+  if (journal_.has_unsealed()) {
+    sealer_.SealSoon();
   } else if (!commit->sync) {
     syncer_.SyncSoon();
-  } else {
+  }
+  if (commit->sync) {
     result.status = co_await syncer_.SyncNow();
   }
   co_return result;
+}
+
+Task<Status> Replicator::Flush() {
+  const Status sealed = co_await journal_.Seal();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
+  if (CoversAll(progress_.Own(Stage::kDurable), journal_.extent().applied)) {
+    co_return Status::Ok();
+  }
+  co_return co_await syncer_.SyncNow();
 }
 
 Task<bool> Replicator::AwaitStash(int64_t timeout_micros) {

@@ -16,6 +16,7 @@
 #include "kvcore/journal/state/job_index.h"
 #include "kvcore/journal/state/lag.h"
 #include "kvcore/journal/state/lock_turns.h"
+#include "kvcore/journal/state/sealer.h"
 #include "kvcore/journal/state/throttle.h"
 #include "kvcore/journal/sync/converter.h"
 #include "kvcore/journal/sync/journal_stream.h"
@@ -136,6 +137,8 @@ class Replicator {
   void SyncSoon() { syncer_.SyncSoon(); }
   uint64_t NewActor() const;
   Task<Status> Sync() { return syncer_.SyncNow(); }
+  // Seals and syncs, so that the peers can fetch all commits so far.
+  Task<Status> Flush();
   // On a thin member, asks the reachable members in the background which records they have.
   void AskForNews();
   // Waits while stashed records are being applied. Returns whether it had to.
@@ -202,6 +205,7 @@ class Replicator {
   Trunk trunk_{shared_, parts_.trunk};
   env::TaskSet tasks_;
   LogSyncer syncer_;
+  Sealer sealer_{shared_, &syncer_, &tasks_};
   ThinCache cache_{shared_, options_.cache_bytes, [this] { return keeper_.AddJobsForAllFiles(); }};
   ChunkFetcher chunk_fetcher_;
   RecordStash stash_{shared_, &syncer_};

@@ -251,6 +251,9 @@ Task<Result<LocalFirstClient*>> TreeServer::Admit(const TreeTerms* terms, TreeSe
 }
 
 Task<Status> TreeServer::TellSeen(const TreeTerms* terms, TreeService* served) {
+  // The client may have read the burst of this node's mount, and must find that on any member.
+  const Status sealed = co_await shared_.journal->Seal();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   const Journal::Extent extent = shared_.journal->extent();
   replication::ToProto(Ahead(extent.applied, extent.floor), served->mutable_seen());
   for (const replication::pb::BranchCount& seen : terms->seen()) {

@@ -35,7 +35,8 @@ Result<bool> HoldsUserData(replication::LocalStore* store) {
   const auto all = store->Scan({}, {});
   for (; all->Valid(); all->Next()) {
     KVFS_ASSIGN_OR_RETURN(auto key, replication::ParseKey(all->key(), false));
-    if (all->key().starts_with(journal::TablePrefix(journal::Table::kPending))) {
+    if (all->key().starts_with(journal::TablePrefix(journal::Table::kPending)) ||
+        all->key().starts_with(journal::TablePrefix(journal::Table::kUnsealed))) {
       return true;
     }
     const Bytes tree = journal::TablePrefix(journal::Table::kTreeItem);

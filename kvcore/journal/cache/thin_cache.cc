@@ -73,7 +73,7 @@ Task<Result<client::ScanPage>> ThinCache::ScanLocal(Bytes pk, Bytes begin, Bytes
   Journal* const journal = shared_.journal;
   const auto lock = journal->LockTree();
   co_return journal->is_derived() && journal->has_tree()
-      ? journal->tree()->Scan(pk, begin, end, limit)
+      ? journal->burst()->Scan(pk, begin, end, limit)
       : CopyingError();
 }
 

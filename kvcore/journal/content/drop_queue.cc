@@ -176,6 +176,10 @@ Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
     co_return Status::Ok();  // a later record has put the reference again
   }
   KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*stored));
+  if (shared_.journal->burst()->references().Puts(IdOf(drop.reference()),
+                                                  RefOf(drop.reference()))) {
+    co_return Status::Ok();  // the tree does not name it yet, and the seal cancels the drop
+  }
   KVFS_CO_ASSIGN_OR_RETURN(const ReferenceKeeper::Need need, keeper_->NeedOf(drop));
   if (Dot{drop.actor(), drop.counter()} != record || need == ReferenceKeeper::Need::kUnknown) {
     co_return Status::Ok();

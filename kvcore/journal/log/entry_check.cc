@@ -59,6 +59,7 @@ Status CheckEntry(ByteView key, ByteView value) {
       return DecodePending(value).status();
     case Table::kRescued:
     case Table::kUnfinished:
+    case Table::kUnsealed:
       return ParseRecord(value).status();
     case Table::kRecord: {
       KVFS_ASSIGN_OR_RETURN(const pb::Record record, ParseRecord(value));

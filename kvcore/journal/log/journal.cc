@@ -16,7 +16,6 @@ namespace kvfs::journal {
 namespace {
 
 using replication::ChunkChange;
-using replication::PkState;
 using replication::WriteOf;
 
 // Synced commits up to this size keep their chunks in the log, so that one sync covers all.
@@ -74,9 +73,11 @@ void AddChunksOf(const pb::Record& record, replication::TreeChange* change) {
   }
 }
 
-bool ChangesNothing(const pb::Record& record) {
-  return record.facts().empty() && record.keys().empty() && record.puts().empty() &&
-         record.drops().empty();
+// A commit without writes only frees or brings chunks, and its record says so by its form.
+bool HasWrites(const replication::Commit& commit) {
+  return std::ranges::any_of(commit.txns, [](const replication::Txn& txn) {
+    return !txn.writes.empty() || !txn.work_puts.empty() || !txn.work_erases.empty();
+  });
 }
 
 }  // namespace
@@ -126,6 +127,9 @@ Status Journal::Load() {
   const auto salvaged = store_->Scan(salvage, replication::PrefixEnd(salvage));
   has_salvage_ = salvaged->Valid();
   KVFS_RETURN_IF_ERROR(salvaged->status());
+  KVFS_RETURN_IF_ERROR(burst_.Load(store_));
+  has_unsealed_ = !burst_.empty();
+  burst_began_micros_ = parts_.clock->MonotonicMicros();
   ShareOldActors(&extent_);
   // What the assertions below rely on is an error when it comes from the disk.
   return CoversAll(extent_.applied, extent_.floor)
@@ -177,6 +181,9 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
   replication::CommitResult result;
   const uint64_t bytes = SizeOf(*commit);
   result.status = co_await store_->Admit(bytes);
+  // On a full disk, a deletion must free its space at once. Other clients read only the tree.
+  const bool may_wait = result.status.ok() && author.session == 0 && HasWrites(*commit) &&
+                        bytes <= Burst::kMaxBytes / 2 && missing == MissingChunks::kFail;
   if (result.status.code() == Code::kNoSpace && commit->may_use_reserve) {
     result.status = Status::Ok();
   }
@@ -186,15 +193,15 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
   }
   if (result.status.ok()) {
     const auto write_guard = co_await write_lock_.Lock();
-    if (is_unfinished()) {
-      result.status = co_await FinishLocked();
-    }
+    const Result<bool> joins_burst = co_await ChoosePath(commit, may_wait);
+    result.status = joins_burst.status();
     const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
     if (result.status.ok() && missing == MissingChunks::kSkip) {
       result.status = SkipAbsent(store_, &chunks);
     }
     if (result.status.ok()) {
-      result.status = AppendLocked(*commit, author, &chunks, &result);
+      result.status = *joins_burst ? AddToBurst(*commit, &chunks, &result)
+                                   : AppendLocked(*commit, author, &chunks, &result);
     }
   }
   replication::UnstageUnused(store_, result.status.ok(), chunks);
@@ -241,7 +248,7 @@ Task<replication::CommitResult> Journal::Draft(const replication::Commit* commit
   assert(dot.epoch != actor_);
   const auto guard = co_await write_lock_.Lock();
   replication::CommitResult result;
-  result.status = co_await FinishLocked();
+  result.status = co_await CompleteTree();
   if (!result.status.ok()) {
     co_return result;
   }
@@ -297,10 +304,19 @@ Status Journal::AddReferences(const replication::Commit& commit, pb::Record* rec
   }
   // As on a quorum mount, a commit without a transaction puts unstamped references.
   if (!commit.chunks.empty() && !commit.txns.empty()) {
-    *record->mutable_put_stamp() = replication::ToProto(PkState{.epoch = {}, .seq = 1});
+    StampPuts(record);
   }
   for (const replication::ChunkDrop& drop : commit.drops) {
     FillReference(drop.id, drop.ref, record->add_drops());
+  }
+  return Status::Ok();
+}
+
+Status Journal::PlanPuts(const pb::Record& record, std::vector<ChunkChange>* chunks,
+                         Writes* writes) {
+  const replication::PkState stamp = replication::FromProto(record.put_stamp());
+  for (ChunkChange& chunk : *chunks) {
+    KVFS_RETURN_IF_ERROR(parts_.chunks->PlanPut(stamp, DotOf(record), &chunk, writes));
   }
   return Status::Ok();
 }
@@ -313,10 +329,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   assert(dot.counter == CountOf(extent_.applied, dot.epoch) + 1 && "records have no gaps");
   assert(CoversAll(extent_.applied, replication::FromProto(record.deps())) &&
          "a record follows its dependencies");
-  for (ChunkChange& chunk : *chunks) {
-    KVFS_RETURN_IF_ERROR(
-        parts_.chunks->PlanPut(replication::FromProto(record.put_stamp()), dot, &chunk, &writes));
-  }
+  KVFS_RETURN_IF_ERROR(PlanPuts(record, chunks, &writes));
   KVFS_RETURN_IF_ERROR(
       PlanDrops(record, extent_.applied, extent_.floor, StatedBy(dot.epoch), store_, &writes));
   writes.push_back(WriteOf(RecordKey(dot), record.SerializeAsString()));
@@ -334,6 +347,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   const std::unique_lock tree_lock(tree_mutex_);
   KVFS_RETURN_IF_ERROR(parts_.history->Apply(std::move(writes), options, change).status());
 
+  burst_.Clear();  // any record is the seal, or follows it
   NotePlan(*plan);
   NoteDependencies(record);
   drop_count_ += record.drops().empty() ? 0 : 1;
@@ -392,10 +406,9 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   if (!has_tree()) {
     co_return CopyingError();
   }
-  if (is_unfinished()) {
-    const Status finished = co_await FinishLocked();
-    KVFS_CO_RETURN_IF_ERROR(finished);
-  }
+  // Otherwise the burst would replace the values of this record, which its commits have not seen.
+  const Status completed = co_await CompleteTree();
+  KVFS_CO_RETURN_IF_ERROR(completed);
   if (Has(copied_, dot)) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_covered, tree_.CoversPuts(*record));
     missing = is_covered ? MissingChunks::kSkip : missing;

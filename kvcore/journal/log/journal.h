@@ -12,6 +12,7 @@
 
 #include "kvcore/chunks/replica/chunk_home.h"
 #include "kvcore/env/clock.h"
+#include "kvcore/journal/log/burst.h"
 #include "kvcore/journal/log/journal_state.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/journal/log/tree_store.h"
@@ -55,6 +56,9 @@ class Journal {
     uint64_t own_bytes = 0;
   };
 
+  // From the first commit of a burst to its last.
+  static constexpr int64_t kMaxBurstMicros = 200'000;
+
   // `actor` must never have been used before. Reusing one after a restart would repeat dots if the
   // store was rolled back.
   Journal(uint64_t actor, const Parts& parts);
@@ -79,8 +83,8 @@ class Journal {
 
   // ---- Adding records ----
 
-  // Checks the commit against the tree and appends it as a record of this actor. Does not sync.
-  // Fails as Client::Submit does.
+  // Checks the commit and stores it: in the burst if it can wait there, and else as a record of
+  // this actor. Does not sync. Fails as Client::Submit does.
   Task<replication::CommitResult> Append(const replication::Commit* commit,
                                          MissingChunks missing = MissingChunks::kFail,
                                          Author author = {});
@@ -93,6 +97,18 @@ class Journal {
   // if a record that precedes it is missing. `follows_at_once` is as in TreeChange.
   Task<Result<bool>> Apply(const pb::Record* record, MissingChunks missing,
                            const replication::Commit* own = nullptr, bool follows_at_once = false);
+
+  // ---- The burst ----
+
+  // The items as this node's mount sees them. Requires the write lock or that of the tree.
+  const Burst* burst() const { return &burst_; }
+  bool has_unsealed() const { return has_unsealed_; }
+  // Appends the burst as one record. Does not sync. A failure leaves the burst as it was.
+  Task<Status> Seal();
+  // The same for the holder of the write lock, before it changes the tree.
+  Task<Status> SealLocked();
+  // Seals if the burst changes jobs, which only the tree lists.
+  Task<Status> SealJobs();
 
   // ---- The tree ----
 
@@ -175,8 +191,16 @@ class Journal {
   Status AppendLocked(const replication::Commit& commit, const Author& author,
                       std::vector<replication::ChunkChange>* chunks,
                       replication::CommitResult* result);
+  // Returns whether the commit is to join the burst. Seals that first where the commit needs it.
+  Task<Result<bool>> ChoosePath(const replication::Commit* commit, bool may_wait);
+  Result<bool> JoinsBurst(const replication::Commit& commit);
+  Status AddToBurst(const replication::Commit& commit,
+                    std::vector<replication::ChunkChange>* chunks,
+                    replication::CommitResult* result);
   // The same as FinishRecord(). Requires the write lock.
   Task<Status> FinishLocked();
+  // Gives the tree the effects of all records and commits. Requires the write lock.
+  Task<Status> CompleteTree();
   // Sets who has written the record.
   void NoteAuthor(const pb::Record& record, replication::TreeChange* change) const;
   // Call it after each change of the tree.
@@ -200,6 +224,8 @@ class Journal {
                           bool has_effects = false);
   // Adds the commit's chunk references to `record`.
   Status AddReferences(const replication::Commit& commit, pb::Record* record, uint64_t* new_bytes);
+  Status PlanPuts(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
+                  Writes* writes);
   // Applies the record, its chunks and the plan's writes in one batch. It adds to `change` what the
   // record says.
   Status Store(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
@@ -216,6 +242,10 @@ class Journal {
   const TreeStore tree_;
   std::atomic<bool> may_have_strong_keys_{false};
   std::shared_mutex tree_mutex_;
+  // Changing its items requires both tree_mutex_ and write_lock_; reading them requires either.
+  Burst burst_{&tree_};
+  int64_t burst_began_micros_ = 0;  // guarded by write_lock_
+  std::atomic<bool> has_unsealed_{false};
   std::atomic<uint64_t> part_count_{0};
   std::atomic<bool> has_salvage_{false};
   std::atomic<uint64_t> content_job_count_{0};

@@ -75,6 +75,7 @@ Task<Status> Journal::FinishLocked() {
 // ---- Copies ----
 
 Status Journal::DiscardTree() {
+  assert(burst_.empty() && "its commits need the tree");
   if (has_tree()) {
     KVFS_RETURN_IF_ERROR(KeepSalvage());
   }
@@ -150,6 +151,8 @@ Task<Status> Journal::RestoreBytes(client::ChunkRef file, Bytes supplied, uint64
   if (!has_tree()) {
     co_return CopyingError();
   }
+  const Status sealed = co_await SealLocked();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   const client::RecordId as{{id, 1}, parts_.hybrid_clock->Now(parts_.clock->WallNanos())};
   KVFS_CO_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRestore(file, supplied, as));
   if (plan.writes.empty()) {
@@ -186,8 +189,8 @@ Task<Status> Journal::RestateSalvage(bool only_discards) {
   Bytes key = TablePrefix(Table::kSalvage);
   while (has_salvage_ && is_tree_current()) {
     const auto guard = co_await write_lock_.Lock();
-    const Status finished = co_await FinishLocked();
-    KVFS_CO_RETURN_IF_ERROR(finished);
+    const Status completed = co_await CompleteTree();
+    KVFS_CO_RETURN_IF_ERROR(completed);
     if (is_tree_current()) {
       KVFS_CO_RETURN_IF_ERROR(RestateNext(&key, only_discards));
     }
@@ -229,6 +232,7 @@ Result<TreePlan> Journal::PlanImport(const std::vector<client::ItemKey>& changed
 }
 
 Status Journal::ApplyImport(TreePlan plan) {
+  assert(burst_.empty() && "whatever changes the tree seals first");
   {
     const std::unique_lock lock(tree_mutex_);
     if (is_derived()) {

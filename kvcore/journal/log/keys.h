@@ -21,6 +21,7 @@ enum class Table : char {
   kCacheState = 'l',  // a CacheState -> its value
   kMissing = 'm',     // reference, chunk -> pb::PendingDrop of a chunk that is still to be fetched
   kPeer = 'n',        // node -> frontier that it last reported as durable
+  kUnsealed = 'o',    // 0, 1, 2, ... -> a commit of the Burst
   kTreeCopy = 'q',    // the records that a copied tree holds; empty while it is being copied
   kRecord = 'r',      // actor, counter -> pb::Record
   kState = 's',       // exists once the journal is enabled

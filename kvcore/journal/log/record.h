@@ -19,6 +19,10 @@ inline Dot DotOf(const pb::Record& record) { return {record.actor(), record.coun
 Status CheckRecord(const pb::Record& record);
 Result<pb::Record> ParseRecord(ByteView stored);
 
+bool ChangesNothing(const pb::Record& record);
+// Marks its puts as those of a commit with a transaction.
+void StampPuts(pb::Record* record);
+
 Status CheckReference(const pb::Reference& reference);
 replication::ChunkId IdOf(const pb::Reference& reference);
 replication::ChunkRef RefOf(const pb::Reference& reference);

@@ -4,6 +4,7 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/preconditions.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/model/cluster_settings.h"
 #include "kvcore/model/pk_items.h"
@@ -68,7 +69,7 @@ bool Replaces(const pb::ItemChange& change, const Sibling& sibling) {
 
 // `job` tells the content jobs apart.
 TreePlan PlanEffects(client::TreeEffects effects, const client::RecordId& id,
-                     const client::Dot& job) {
+                     const client::Dot& job, const DotOfItem& dot_of = {}) {
   TreePlan plan{
       .writes = {}, .items = std::move(effects.items), .is_unfinished = effects.is_unfinished};
   for (const auto& [ino, change] : effects.contents) {
@@ -86,7 +87,8 @@ TreePlan PlanEffects(client::TreeEffects effects, const client::RecordId& id,
   for (const auto& [name, value] : plan.items) {
     std::optional<Bytes> encoded;
     if (value.has_value()) {
-      versioning::EncodeLone(id.dot, id.time, *value, &encoded.emplace());
+      const client::Dot dot = dot_of ? dot_of(name.first, name.second, *value) : id.dot;
+      versioning::EncodeLone(dot, id.time, *value, &encoded.emplace());
     }
     plan.writes.push_back(
         replication::WriteOf(TreeKey(name.first, name.second), std::move(encoded)));
@@ -289,20 +291,6 @@ Result<bool> TreeStore::CoversPuts(const pb::Record& record) const {
 
 // ---- Planning ----
 
-Result<bool> TreeStore::Holds(ByteView pk, const client::Assert& precondition) const {
-  using Kind = client::Assert::Kind;
-  if (precondition.kind == Kind::kPrefixEmpty) {
-    KVFS_ASSIGN_OR_RETURN(const client::ScanPage page,
-                          Scan(pk, precondition.ck, replication::PrefixEnd(precondition.ck), 0));
-    return !page.more;
-  }
-  KVFS_ASSIGN_OR_RETURN(const auto item, Get(pk, precondition.ck));
-  if (precondition.kind == Kind::kVersion) {
-    return (item.has_value() ? item->version : client::VersionId()) == precondition.version;
-  }
-  return item.has_value() == (precondition.kind == Kind::kPresent);
-}
-
 Status TreeStore::AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* value,
                                  pb::Record* record) const {
   KVFS_ASSIGN_OR_RETURN(const VersionedValue before, Read(pk, ck));
@@ -326,16 +314,26 @@ Status TreeStore::AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* valu
 
 Result<TreePlan> TreeStore::PlanCommit(const std::vector<client::Txn>& txns, pb::Record* record,
                                        client::CommitResult* result) const {
-  for (size_t i = 0; i < txns.size(); ++i) {
-    for (size_t j = 0; j < txns[i].asserts.size(); ++j) {
-      KVFS_ASSIGN_OR_RETURN(const bool holds, Holds(txns[i].pk, txns[i].asserts[j]));
-      if (!holds) {
-        result->failed_txn = i;
-        result->failed_assert = j;
-        return Status::Conflict("a precondition of the transaction failed");
+  KVFS_RETURN_IF_ERROR(CheckPreconditions(*this, txns, result));
+  KVFS_ASSIGN_OR_RETURN(TreePlan plan, PlanWrites(txns, record));
+  for (const client::Txn& txn : txns) {
+    // A mount remembers what it has put, under this version. So that must be what the tree shows.
+    client::VersionId& version = result->versions.emplace_back(
+        client::VersionId{.high = record->actor(), .low = record->counter()});
+    for (const auto& [ck, value] : replication::FinalValues(txn)) {
+      if (rules_->IsDerived(txn.pk, ck) && value != nullptr && !value->empty()) {
+        const auto derived = plan.items.find({txn.pk, ck});
+        if (derived == plan.items.end() || derived->second != *value) {
+          version = kOutdatedVersion;
+        }
       }
     }
   }
+  return plan;
+}
+
+Result<TreePlan> TreeStore::PlanWrites(const std::vector<client::Txn>& txns, pb::Record* record,
+                                       const DotOfItem& dot_of) const {
   const client::RecordId id{{record->actor(), record->counter()}, record->time()};
   Reader reader(this);
   KVFS_ASSIGN_OR_RETURN(client::Translation translation, rules_->Translate(txns, id, &reader));
@@ -347,27 +345,24 @@ Result<TreePlan> TreeStore::PlanCommit(const std::vector<client::Txn>& txns, pb:
     plain[{pk, replication::kPkWorkCk + replication::WorkCk(job)}] = &no_value;
   }
   for (const client::Txn& txn : txns) {
-    // A mount remembers what it has put, under this version. So that must be what the tree shows.
-    client::VersionId& version = result->versions.emplace_back(
-        client::VersionId{.high = id.dot.epoch, .low = id.dot.counter});
     if (txn.set_strong.has_value()) {
       plain[{kStrongKeysPk, StrongKeyCk(txn.pk)}] = *txn.set_strong ? &no_value : nullptr;
     }
     for (const auto& [ck, value] : replication::FinalValues(txn)) {
       if (!rules_->IsDerived(txn.pk, ck)) {
         plain[{txn.pk, ck}] = value;
-      } else if (value != nullptr && !value->empty()) {
-        const auto derived = translation.effects.items.find({txn.pk, ck});
-        if (derived == translation.effects.items.end() || derived->second != *value) {
-          version = kOutdatedVersion;
-        }
       }
     }
   }
   for (const auto& [name, value] : plain) {
     KVFS_RETURN_IF_ERROR(AddPlainChange(name.first, name.second, value, record));
   }
-  return Plan(*record, std::move(translation.effects));
+  return Plan(*record, std::move(translation.effects), dot_of);
+}
+
+Result<bool> TreeStore::Ask(client::BurstRule* rule, const std::vector<client::Txn>& txns) const {
+  Reader reader(this);
+  return rule->Admit(txns, &reader);
 }
 
 Result<TreePlan> TreeStore::PlanRecord(const pb::Record& record) const {
@@ -422,9 +417,10 @@ Result<TreePlan> TreeStore::PlanRestore(const client::ChunkRef& file, ByteView s
   return PlanEffects(std::move(effects), id, {});
 }
 
-Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects) const {
+Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects,
+                                 const DotOfItem& dot_of) const {
   const client::Dot dot{record.actor(), record.counter()};
-  TreePlan plan = PlanEffects(std::move(effects), {dot, record.time()}, dot);
+  TreePlan plan = PlanEffects(std::move(effects), {dot, record.time()}, dot, dot_of);
   for (const pb::KeyChange& key : record.keys()) {
     for (const pb::ItemChange& change : key.items()) {
       if (rules_->IsDerived(key.pk(), change.ck())) {

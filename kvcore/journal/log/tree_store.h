@@ -5,6 +5,7 @@
 // batch.
 #pragma once
 
+#include <functional>
 #include <vector>
 
 #include "kvcore/api/tree_rules.h"
@@ -31,6 +32,9 @@ replication::StoreWrite ContentJobWrite(uint64_t ino, const client::ContentChang
 
 // No item has it, so a mount that builds on it reads the item again.
 inline constexpr client::VersionId kOutdatedVersion{.high = 0, .low = 1};
+
+// Returns the dot under which a derived item is to be stored.
+using DotOfItem = std::function<client::Dot(ByteView pk, ByteView ck, ByteView value)>;
 
 // Who a commit is made for. The default is this node's own mount.
 struct Author {
@@ -75,6 +79,11 @@ class TreeStore {
   // with kConflict if a precondition does not hold. Sets all of `result` but the status.
   Result<TreePlan> PlanCommit(const std::vector<client::Txn>& txns, pb::Record* record,
                               client::CommitResult* result) const;
+  // The same without preconditions and result. Without `dot_of`, all items get the record's dot.
+  Result<TreePlan> PlanWrites(const std::vector<client::Txn>& txns, pb::Record* record,
+                              const DotOfItem& dot_of = {}) const;
+  // As BurstRule::Admit(), on this tree.
+  Result<bool> Ask(client::BurstRule* rule, const std::vector<client::Txn>& txns) const;
   // Plans another actor's record, which must follow all that its author had.
   Result<TreePlan> PlanRecord(const pb::Record& record) const;
   // Plans the next part of the record whose plan was unfinished, also before a restart. Sets `head`
@@ -99,9 +108,9 @@ class TreeStore {
   class Reader;
 
   Result<versioning::VersionedValue> Read(ByteView pk, ByteView ck) const;
-  Result<bool> Holds(ByteView pk, const client::Assert& precondition) const;
   Status AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* value, pb::Record* record) const;
-  Result<TreePlan> Plan(const pb::Record& record, client::TreeEffects effects) const;
+  Result<TreePlan> Plan(const pb::Record& record, client::TreeEffects effects,
+                        const DotOfItem& dot_of = {}) const;
   Status ImportPlain(client::ItemKey key, const std::vector<client::Sibling>& before,
                      const std::vector<client::Sibling>& after, TreePlan* plan) const;
 

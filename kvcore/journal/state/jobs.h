@@ -9,6 +9,7 @@
 namespace kvfs::journal {
 
 inline constexpr env::JobKind kReceiveJob{"journal-receive", "receive changes from"};
+inline constexpr env::JobKind kSealJob{"journal-seal", "prepare its latest changes for sending"};
 inline constexpr env::JobKind kSyncJob{"journal-sync", "write changes to the disk"};
 inline constexpr env::JobKind kPruneJob{"journal-prune", "delete settled changes from the journal"};
 inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received changes"};

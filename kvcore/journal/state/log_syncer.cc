@@ -13,9 +13,9 @@ Task<Status> LogSyncer::SyncNow() {
   co_return synced;
 }
 
-void LogSyncer::SyncSoon() {
+void LogSyncer::SyncSoon(int64_t gather_micros) {
   if (requests_++ == 0) {
-    tasks_->PostAfter(kFirstGatherMicros, env::Priority::kForeground, [this] { return Run(); });
+    tasks_->PostAfter(gather_micros, env::Priority::kForeground, [this] { return Run(); });
   }
 }
 

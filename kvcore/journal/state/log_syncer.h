@@ -15,8 +15,8 @@ class LogSyncer {
 
   // Syncs all records that the journal has now.
   Task<Status> SyncNow();
-  // The same after a few milliseconds, so that the commits of one save travel together.
-  void SyncSoon();
+  // The same after a delay, so that the records of one save travel together.
+  void SyncSoon(int64_t gather_micros = kFirstGatherMicros);
 
  private:
   Task<void> Run();

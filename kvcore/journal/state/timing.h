@@ -10,9 +10,9 @@ namespace kvfs::journal {
 
 // ---- Gathering: a delay that lets one disk write or message serve many changes ----
 
-// A single save is synced, and so sent, almost at once.
+// A single save is sealed and synced, and so sent, almost at once.
 inline constexpr int64_t kFirstGatherMicros = 4'000;
-// A program that keeps writing would lose much of its speed to more frequent syncs.
+// A program that keeps writing would lose much of its speed to more frequent seals or syncs.
 inline constexpr int64_t kBusyGatherMicros = 25'000;
 // Without a peer, the sync only bounds what a power loss takes.
 inline constexpr int64_t kOfflineGatherMicros = 1'000'000;
@@ -21,7 +21,7 @@ inline constexpr uint32_t kMaxGatherMicros = 12'000;
 // Progress alone is not urgent, and neither is deleting what it has settled.
 inline constexpr int64_t kReportDelayMicros = 200'000;
 
-static_assert(kBusyGatherMicros + kMaxGatherMicros < 50'000,
+static_assert(kBusyGatherMicros + kFirstGatherMicros + kMaxGatherMicros < 50'000,
               "a save shows on another machine within a round trip plus 50 ms");
 
 // ---- Requests for records ----

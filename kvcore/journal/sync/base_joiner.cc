@@ -129,6 +129,8 @@ Task<Status> BaseJoiner::JoinKeys(env::NodeId peer, const std::vector<Bytes>* pk
       const Status admitted = co_await shared_.journal->store()->Admit(std::exchange(bytes, 0));
       KVFS_CO_RETURN_IF_ERROR(admitted);
       const auto guard = co_await shared_.journal->LockWrites();
+      const Status sealed = co_await shared_.journal->SealLocked();
+      KVFS_CO_RETURN_IF_ERROR(sealed);
       KVFS_CO_RETURN_IF_ERROR(shared_.base->Join(std::exchange(parts, {})));
     }
   }

@@ -201,6 +201,8 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
   // A machine that has been in use may have renamed a deleted file, which then needs its bytes.
   const std::unique_ptr<client::CopyFilter> filter =
       journal->is_complete() ? nullptr : journal->tree()->rules()->NewCopyFilter();
+  const Status sealed = co_await journal->SealLocked();
+  KVFS_CO_RETURN_IF_ERROR(sealed);
   KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());
   KVFS_CO_RETURN_IF_ERROR(shared_.base->Retire(digest));
   Status status = co_await EraseTree();

@@ -12,6 +12,7 @@
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/journal/convert/old_view.h"
+#include "kvcore/journal/log/burst.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/tree_store.h"
 #include "kvcore/model/cluster_items.h"
@@ -133,14 +134,18 @@ class OfflineTreeClient final : public client::ForwardingClient {
   OfflineTreeClient(std::unique_ptr<client::Client> base, replication::LocalStore* store)
       : ForwardingClient(base.get()), owned_(std::move(base)), tree_(store, &rules_) {}
 
+  // Shows the commits that a killed daemon has left unsealed, as far as they can be read.
+  Status LoadBurst(replication::LocalStore* store) { return burst_.Load(store); }
+  const journal::Burst& burst() const { return burst_; }
+
   bool derives_tree() const override { return true; }
   Task<Result<std::optional<Item>>> Get(ItemKey key) override {
-    co_return tree_.Get(key.pk, key.ck);
+    co_return burst_.Get(key.pk, key.ck);
   }
   Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override {
     std::vector<std::optional<Item>> items;
     for (const ItemKey& key : keys) {
-      KVFS_CO_ASSIGN_OR_RETURN(items.emplace_back(), tree_.Get(key.pk, key.ck));
+      KVFS_CO_ASSIGN_OR_RETURN(items.emplace_back(), burst_.Get(key.pk, key.ck));
     }
     co_return items;
   }
@@ -148,7 +153,7 @@ class OfflineTreeClient final : public client::ForwardingClient {
     return GetMany(std::move(keys));
   }
   Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
-    co_return tree_.Scan(pk, begin, end, limit);
+    co_return burst_.Scan(pk, begin, end, limit);
   }
   Task<Result<client::ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end,
                                             uint32_t limit) override {
@@ -159,6 +164,7 @@ class OfflineTreeClient final : public client::ForwardingClient {
   const std::unique_ptr<client::Client> owned_;
   const fs::FilesystemRules rules_{};
   const journal::TreeStore tree_;
+  journal::Burst burst_{&tree_};
 };
 
 // The same for a store whose chunks lie elsewhere.
@@ -242,7 +248,10 @@ OfflineStore::OfflineStore(node::OpenedStore opened, node::Identity identity, en
                                                 client::LocalClient::Parts{.store = &store_});
   client_ = std::make_unique<OfflineClient>(base_.get(), &store_, env.scheduler);
   if (IsDerived(&store_)) {
-    client_ = std::make_unique<OfflineTreeClient>(std::move(client_), &store_);
+    auto derived = std::make_unique<OfflineTreeClient>(std::move(client_), &store_);
+    burst_damage_ = derived->LoadBurst(&store_);
+    burst_keys_ = derived->burst().PartitionKeys();
+    client_ = std::move(derived);
   }
 }
 
@@ -282,7 +291,8 @@ Status OfflineStore::ListKeys(std::set<Bytes>* keys) {
     const Bytes tree = journal::TablePrefix(journal::Table::kTreeItem);
     ranges = {{tree, replication::PrefixEnd(tree)}};
   }
-  Status damage;
+  keys->insert_range(burst_keys_);
+  Status damage = burst_damage_;
   for (const auto& [begin, end] : ranges) {
     const auto entries = store_.Scan(begin, end);
     for (; entries->Valid(); entries->Next()) {

@@ -47,6 +47,8 @@ class OfflineStore {
   node::EngineLocalStore store_;
   std::unique_ptr<client::Client> base_;  // client_ forwards to it
   std::unique_ptr<client::Client> client_;
+  std::vector<Bytes> burst_keys_;
+  Status burst_damage_;
 };
 
 }  // namespace kvfs::tools

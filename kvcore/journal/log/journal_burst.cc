@@ -1,0 +1,120 @@
+// Journal: the commits that wait in the burst, and their seal.
+#include <cassert>
+
+#include "kvcore/journal/log/journal.h"
+#include "kvcore/journal/log/preconditions.h"
+#include "kvcore/journal/log/record_plan.h"
+#include "kvcore/model/messages.h"
+
+namespace kvfs::journal {
+
+Result<bool> Journal::JoinsBurst(const replication::Commit& commit) {
+  if (!is_tree_current()) {
+    return false;
+  }
+  // History sees only seals, so a burst must not span a pause.
+  const int64_t made_micros = parts_.clock->MonotonicMicros() - commit.age_micros;
+  if (burst_.empty()) {
+    burst_began_micros_ = made_micros;
+  } else if (made_micros - burst_began_micros_ >= kMaxBurstMicros) {
+    return false;
+  }
+  return burst_.Admit(commit.txns);
+}
+
+Task<Result<bool>> Journal::ChoosePath(const replication::Commit* commit, bool may_wait) {
+  if (may_wait && !burst_.empty()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool joins, JoinsBurst(*commit));
+    if (joins) {
+      co_return true;
+    }
+  }
+  const Status completed = co_await CompleteTree();
+  KVFS_CO_RETURN_IF_ERROR(completed);
+  co_return may_wait ? JoinsBurst(*commit) : false;
+}
+
+Status Journal::AddToBurst(const replication::Commit& commit,
+                           std::vector<replication::ChunkChange>* chunks,
+                           replication::CommitResult* result) {
+  KVFS_RETURN_IF_ERROR(CheckPreconditions(burst_, commit.txns, result));
+  pb::Record unsealed = NewRecord();
+  uint64_t chunk_bytes = 0;
+  KVFS_RETURN_IF_ERROR(AddReferences(commit, &unsealed, &chunk_bytes));
+  unsealed.set_bytes(chunk_bytes);
+  Writes writes;
+  KVFS_RETURN_IF_ERROR(PlanPuts(unsealed, chunks, &writes));
+  writes.push_back(burst_.PlanCommit(commit.txns, &unsealed));
+  const replication::ApplyOptions options{.will_sync = commit.sync,
+                                          .may_use_reserve = commit.may_use_reserve};
+  KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), options).status());
+  const std::unique_lock lock(tree_mutex_);
+  result->versions.assign(commit.txns.size(), burst_.Add(std::move(unsealed)));
+  has_unsealed_ = true;
+  return Status::Ok();
+}
+
+Task<Status> Journal::SealJobs() {
+  if (const auto lock = LockTree(); !burst_.has_jobs()) {
+    co_return Status::Ok();
+  }
+  co_return co_await Seal();
+}
+
+Task<Status> Journal::Seal() {
+  if (!has_unsealed_) {
+    co_return Status::Ok();
+  }
+  const auto guard = co_await write_lock_.Lock();
+  co_return co_await SealLocked();
+}
+
+Task<Status> Journal::CompleteTree() { return is_unfinished() ? FinishLocked() : SealLocked(); }
+
+Task<Status> Journal::SealLocked() {
+  if (burst_.empty()) {
+    co_return Status::Ok();
+  }
+  assert(is_tree_current() && !is_unfinished() && "whatever changes the tree seals first");
+  pb::Record record = NewRecord();
+  KVFS_CO_ASSIGN_OR_RETURN(Burst::Seal seal, burst_.PlanSeal(&record));
+  std::vector<replication::ChunkPut> again;
+  uint64_t chunk_bytes = 0;
+  for (const pb::Reference& put : record.puts()) {
+    // A thin member evicts a chunk once its record is confirmed, so that must be the real one.
+    if (burst_.dot() != DotOf(record)) {
+      again.push_back({.id = IdOf(put), .ref = RefOf(put), .data = std::nullopt});
+    }
+    if (put.is_new()) {  // it is only for statistics, and the sender reports a damaged chunk
+      const auto size = store_->SizeOf(replication::ChunkDataKey(IdOf(put)));
+      chunk_bytes += size.ok() ? size->raw_bytes : 0;
+    }
+  }
+  if (!record.puts().empty()) {
+    StampPuts(&record);
+  }
+  KVFS_CO_RETURN_IF_ERROR(Measure(chunk_bytes, &record));
+  std::vector<replication::ChunkChange> chunks = replication::GroupByChunk(again, {});
+  const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
+  KVFS_CO_RETURN_IF_ERROR(SkipAbsent(store_, &chunks));
+
+  // The commits are acknowledged, so their seal may use the reserve of a full disk.
+  const replication::ApplyOptions options{.may_use_reserve = true};
+  if (ChangesNothing(record)) {
+    const std::unique_lock lock(tree_mutex_);
+    KVFS_CO_RETURN_IF_ERROR(store_->Apply(std::move(seal.plan.writes), options).status());
+    burst_.Clear();
+  } else {
+    const int64_t age_micros = parts_.clock->MonotonicMicros() - burst_began_micros_;
+    KVFS_CO_RETURN_IF_ERROR(
+        Store(record, &chunks, &seal.plan, options, {.age_micros = age_micros}));
+    parts_.on_items(seal.plan, 0, &seal.commit);
+  }
+  has_unsealed_ = false;  // last, so that status counts the commits in one way or the other
+  if (seal.queues_drops) {
+    NoteDrops();
+  }
+  co_return Status::Ok();
+}
+
+}  // namespace kvfs::journal
