@@ -114,7 +114,9 @@ Task<FsResult<OpenReply>> SplitVfsImpl::OpenMoved(MovedFile file, int flags, Pat
     const Ino copy = file->copy->ino;
     const SetAttrRequest empty{.set_size = true};
     const auto emptied = co_await Of(copy)->SetAttr(Stored(copy), empty, who);
-    KVFS_CO_RETURN_IF_ERROR(emptied.ok() ? Errno() : emptied.error());
+    if (!emptied.ok()) {
+      co_return emptied.error();
+    }
   }
   KVFS_CO_ASSIGN_OR_RETURN(OpenReply open, co_await OpenStored(ino, flags, attempt, who));
   open.keep_cache = false;  // another machine may have changed the copy

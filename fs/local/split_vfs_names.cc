@@ -244,7 +244,9 @@ Task<Errno> SplitVfsImpl::RemoveOn(Side side, EntryName entry, bool is_directory
 }
 
 Task<Errno> SplitVfsImpl::Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt) {
-  KVFS_CO_RETURN_IF_ERROR(Errno(Stored(parent) == 0 ? ESTALE : 0));
+  if (Stored(parent) == 0) {
+    co_return Errno(ESTALE);
+  }
   const EntryName entry{parent, std::move(name)};
   Border::Found found{SideOf(parent)};
   Side exception = Side::kNone;
@@ -326,7 +328,9 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
   KVFS_CO_ASSIGN_OR_RETURN(const Side target,
                            co_await border_.SideFor(to, source.is_directory, passed));
   const bool crosses = (source.side == Side::kNone ? SideOf(parent) : source.side) != target;
-  KVFS_CO_RETURN_IF_ERROR(Errno(crosses && mode == RenameMode::kExchange ? EXDEV : 0));
+  if (crosses && mode == RenameMode::kExchange) {
+    co_return Errno(EXDEV);
+  }
   auto renaming =
       crosses ? RenameAcross(from, to, target, mode) : RenameOn(target, from, to, mode, attempt);
   const Errno renamed = co_await renaming;

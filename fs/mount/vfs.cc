@@ -130,7 +130,7 @@ history::Parts VfsImpl::HistoryParts() {
                 env::Wake(options_.jobs);
                 worker_.RunNow();
               },
-          .is_open =  // for writing; FileManager::IsOpen() counts readers too
+          .is_open_for_writing =
               [this](Ino ino) {
                 const auto writes = [ino](const OpenFile& file) {
                   return file.ref.ino == ino && file.is_for_writing();

@@ -90,7 +90,9 @@ Task<Errno> UnitKeeper::MoveInnerUnits(InodeRef from, InodeRef to) {
   for (const DirEntry& entry : inner) {
     const auto moved =
         co_await parts_.names->Rename(from, entry.name, to, entry.name, RenameMode::kNoReplace);
-    KVFS_CO_RETURN_IF_ERROR(moved.ok() || moved.error() == Errno(EEXIST) ? Errno() : moved.error());
+    if (!moved.ok() && moved.error() != Errno(EEXIST)) {
+      co_return moved.error();
+    }
     const std::lock_guard lock(opened_mutex_);
     if (const auto opened = opened_.find({from.ino, entry.name}); opened != opened_.end()) {
       opened_[{to.ino, entry.name}] = opened->second;
@@ -220,7 +222,9 @@ Task<Errno> UnitKeeper::BeforeRewinding(InodeRef directory) {
 
 Task<FsResult<InodeRef>> UnitKeeper::TakeOver(InodeRef directory) {
   KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode old, co_await LoadInode(parts_.client, directory));
-  KVFS_CO_RETURN_IF_ERROR(Errno(IsFormer(old.record) ? ESTALE : 0));
+  if (IsFormer(old.record)) {
+    co_return Errno(ESTALE);
+  }
   pb::FormerUnit former;
   former.set_name(old.record.sole_link().name());
   KVFS_CO_ASSIGN_OR_RETURN(const client::HybridTime worked_at, co_await LatestWork(&old));
@@ -500,11 +504,15 @@ Task<Errno> UnitKeeper::ShowBeside(const LoadedInode* own, const pb::FormerUnit*
       ConflictName(named.name, stamp, static_cast<uint32_t>(own->ref.ino), kMaxNameBytes, loser)};
   auto renamed = co_await parts_.names->Rename(parent, aside.name(), parent, beside.name,
                                                RenameMode::kNoReplace);
-  KVFS_CO_RETURN_IF_ERROR(renamed.ok() ? Errno() : renamed.error());
+  if (!renamed.ok()) {
+    co_return renamed.error();
+  }
   if (wins) {
     renamed = co_await parts_.names->Rename(parent, beside.name, parent, named.name,
                                             RenameMode::kExchange);
-    KVFS_CO_RETURN_IF_ERROR(renamed.ok() ? Errno() : renamed.error());
+    if (!renamed.ok()) {
+      co_return renamed.error();
+    }
   }
   if (other.has_value() && S_ISDIR(other->attr.mode)) {
     const Errno moved =

@@ -76,7 +76,7 @@ Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, Rewin
     if (parts->files->IsOpen(file.ref->ino)) {
       // What a program goes on writing to a replaced file is lost. Only a rewind accepts that.
       const bool is_undo = past->selection != nullptr;
-      if (is_undo && parts->is_open(file.ref->ino)) {
+      if (is_undo && parts->is_open_for_writing(file.ref->ino)) {
         co_return std::optional(FileInUse{file.path});
       }
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_sqlite, co_await IsSqliteDatabase(parts, *file.ref));

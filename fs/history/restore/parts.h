@@ -23,7 +23,7 @@ struct Parts {
   int64_t orphan_grace_micros = 0;
   std::function<void(const Removed&)> note_removed;
   std::function<void()> run_jobs_soon;
-  std::function<bool(Ino)> is_open;
+  std::function<bool(Ino)> is_open_for_writing;
   // Returns the name of another machine on which a program has locked the file.
   std::function<Task<FsResult<std::optional<Bytes>>>(InodeRef)> locked_on;
   // As UnitKeeper::BeforeRewinding().
