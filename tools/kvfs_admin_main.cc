@@ -326,13 +326,14 @@ class Commands {
         [this](CLI::App* sub) {
           resolve_.AddTo(
               sub,
-              "File, or one of its conflict copies; with --newest or --keep-both also a directory");
+              "Required: a file or conflict copy; with --newest or --keep-both also a directory");
           return Run([this] { return Resolve(); });
         });
   }
 
   Result<int> Resolve() const {
-    KVFS_ASSIGN_OR_RETURN(const ResolveFlags resolve, resolve_.Parse());
+    KVFS_ASSIGN_OR_RETURN(ResolveFlags resolve, resolve_.Parse());
+    resolve.json = flags_.json;
     if (resolve.choice == ResolveChoice::kNone) {
       return Status::InvalidArgument(
           "pass exactly one of --newest, --keep-both, --keep, --git and --merge");
@@ -341,7 +342,7 @@ class Commands {
       return Status::InvalidArgument("PATH is required; `kvfs-admin conflicts list` shows the files");
     }
     if (!resolve.merge.prints) {
-      KVFS_RETURN_IF_ERROR(PrepareToResolve(resolve.path));
+      KVFS_RETURN_IF_ERROR(PrepareToResolve(resolve));
     }
     switch (resolve.choice) {
       case ResolveChoice::kGit:

@@ -59,13 +59,10 @@ void UpkeepCommands::AddConflicts(CLI::App* app) {
 
   CLI::App* const resolve =
       app->add_subcommand("resolve", "Settle conflicts: keep one version or both, or merge");
-  resolve_.AddTo(resolve, "File, conflict copy or directory");
+  resolve_.AddTo(resolve, "File, conflict copy or directory (default: .)");
   resolve_.AddPreviews(resolve);
   actions_[resolve->footer(kResolveFooter)] = [this]() -> Result<int> {
     KVFS_ASSIGN_OR_RETURN(ResolveFlags flags, resolve_.Parse());
-    if (flags.path.empty() && flags.choice != ResolveChoice::kNone) {
-      return Status::InvalidArgument("PATH is required; `kvfs conflicts` lists the files");
-    }
     if (flags.path.empty()) {
       flags.path = ".";
     }

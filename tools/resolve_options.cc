@@ -19,7 +19,7 @@ bool IsOtherFileThanProgram(const std::string& word) {
 }  // namespace
 
 void ResolveOptions::AddTo(CLI::App* command, const std::string& path_help) {
-  command->add_option("PATH", flags_.path, path_help);
+  path_ = command->add_option("PATH", flags_.path, path_help);
   // Not an option group: CLI11 would take an empty argument for the group's name.
   const auto add = [&](const char* name, ResolveChoice choice, const std::string& help) {
     choices_.emplace_back(command->add_flag(name)->description(help), choice);
@@ -65,6 +65,10 @@ Result<ResolveFlags> ResolveOptions::Parse() const {
       return Status::InvalidArgument(
           "pass exactly one of --newest, --keep-both, --keep, --git and --merge");
     }
+  }
+  // An unset shell variable must not apply the choice to the whole current directory.
+  if (flags.choice != ResolveChoice::kNone && !path_->empty() && flags.path.empty()) {
+    return Status::InvalidArgument("PATH is empty; `kvfs conflicts` lists the files");
   }
   flags.merge.keeps_path = flags.choice == ResolveChoice::kKeep;
   if (flags.choice == ResolveChoice::kMerge && flags.path.empty() &&

@@ -22,6 +22,7 @@ class ResolveOptions {
 
  private:
   ResolveFlags flags_;
+  const CLI::Option* path_ = nullptr;
   std::vector<std::pair<const CLI::Option*, ResolveChoice>> choices_;
 };
 

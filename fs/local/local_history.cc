@@ -1,7 +1,10 @@
 #include "fs/local/local_history.h"
 
 #include <algorithm>
+#include <map>
+#include <ranges>
 
+#include "fs/history/entries/items.h"
 #include "fs/history/moments/change_groups.h"
 #include "fs/model/posix.h"
 #include "fs/names/paths.h"
@@ -20,7 +23,52 @@ Bytes WithoutEndSlash(Bytes path) {
   return path;
 }
 
+// A path of the local store that was deleted with all below it.
+struct DeletedTree {
+  int64_t began = INT64_MAX;
+  std::set<uint64_t> file_sizes{};
+};
+
+// Returns the topmost paths below the shadows that were deleted while `group` was made.
+std::map<Bytes, DeletedTree> TreesDeletedDuring(const history::History::Listing& listing,
+                                                const pb::ChangeGroup& group) {
+  // A move deletes its source only when the whole copy is on the disk.
+  constexpr int64_t kLongestFlushMicros = 60 * history::kSecond;
+  const auto is_deleted_during = [&](const pb::MomentReply::Version& version) {
+    const history::Entry& entry = version.entry();
+    const bool is_shadow = version.path().rfind('/') == 0;
+    // A move may first rename its source out of the way.
+    const bool is_gone =
+        entry.cause() == history::Entry::DELETED || entry.cause() == history::Entry::RENAMED;
+    return !is_shadow && is_gone &&
+           entry.until() >= group.wall_first() - moments::kGroupPauseMicros &&
+           entry.until() <= group.wall_last() + kLongestFlushMicros;
+  };
+  auto deletions = listing.newest | std::views::filter(is_deleted_during);
+  std::set<Bytes> paths;
+  for (const pb::MomentReply::Version& version : deletions) {
+    paths.insert(version.path());
+  }
+  std::map<Bytes, DeletedTree> trees;
+  for (const pb::MomentReply::Version& version : deletions) {
+    Bytes top = version.path();
+    while (paths.contains(top.substr(0, top.rfind('/')))) {
+      top.resize(top.rfind('/'));
+    }
+    DeletedTree& tree = trees[top];
+    tree.began = std::min(tree.began, version.entry().until());
+    if (!S_ISDIR(version.entry().mode())) {
+      tree.file_sizes.insert(version.entry().size());
+    }
+  }
+  return trees;
+}
+
 }  // namespace
+
+LocalHistory::Fingerprint LocalHistory::Fingerprint::Of(const pb::Inode& record) {
+  return {.size = record.size(), .mtime_micros = history::MicrosOf(record.mtime())};
+}
 
 Task<Errno> LocalHistory::FollowPeriod() {
   KVFS_CO_ASSIGN_OR_RETURN(const auto setting,
@@ -289,6 +337,70 @@ Task<Errno> LocalHistory::UndoBelow(history::RewindRequest request,
     request.path = directory;
     const Errno done = co_await RewindBelow(&request);
     KVFS_CO_RETURN_IF_ERROR(done);
+  }
+  co_return Errno();
+}
+
+Task<FsResult<bool>> LocalHistory::HeldAnyOf(history::RewindRequest request,
+                                             const std::set<Fingerprint>* files) {
+  bool is_found = false;
+  request.is_dry_run = true;
+  request.to = "/unused";  // no shadow has that name, so each file is reported as restored
+  request.reader = {.uid = kLocalReader};
+  request.report = [&](const history::RewindStep& step) {
+    if (step.version != nullptr && files->contains(Fingerprint::Of(step.version->source.record))) {
+      is_found = true;
+    }
+  };
+  History::Rewound outcome;
+  const Errno done = co_await shadows_->vfs()->history()->Rewind(&request, &outcome);
+  if (!done.ok() && done != Errno(ENOENT)) {
+    co_return done;
+  }
+  co_return is_found;
+}
+
+// Neither store records such a move, so it is recognised by a deletion of an equal local file.
+Task<Errno> LocalHistory::UndoSharing(history::RewindRequest request,
+                                      const std::set<Fingerprint>* displaced,
+                                      const pb::ChangeGroup* group) {
+  constexpr size_t kMaxVersions = 100'000;
+  if (shadows_->vfs() == nullptr || displaced->empty() || group->author() != 0) {
+    co_return Errno();
+  }
+  const Errno followed = co_await follow_();  // the undo may have moved directories back
+  KVFS_CO_RETURN_IF_ERROR(followed);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf("/"));
+  if (mappings.empty()) {
+    co_return Errno();
+  }
+  const Credentials reader{.uid = kLocalReader};
+  KVFS_CO_ASSIGN_OR_RETURN(const auto listing,
+                           co_await shadows_->vfs()->history()->List("/", reader, kMaxVersions));
+  const auto is_displaced_size = [displaced](uint64_t size) {
+    const auto next = displaced->lower_bound({.size = size, .mtime_micros = INT64_MIN});
+    return next != displaced->end() && next->size == size;
+  };
+  const std::map<Bytes, DeletedTree> trees = TreesDeletedDuring(listing, *group);
+  for (const auto& [path, tree] : trees) {
+    const Bytes shadow = path.substr(0, path.find('/', 1));
+    const auto mapping = std::ranges::find(mappings, shadow, &Mapping::stored);
+    // UndoBelow() covers a directory that was removed too.
+    if (mapping == mappings.end() || shadows_->Find(mapping->directory) == 0 ||
+        std::ranges::none_of(tree.file_sizes, is_displaced_size)) {
+      continue;
+    }
+    request.path = path;
+    request.at = tree.began - 1;
+    request.to = path;  // a copy replaces nothing
+    request.to_names_file = true;
+    KVFS_CO_ASSIGN_OR_RETURN(const bool was_moved, co_await HeldAnyOf(request, displaced));
+    if (was_moved) {
+      const Bytes shown = mapping->shown + path.substr(shadow.size());
+      History::Rewound outcome;
+      const Errno done = co_await Run(request, mapping->directory, shown, &outcome);
+      KVFS_CO_RETURN_IF_ERROR(done);
+    }
   }
   co_return Errno();
 }

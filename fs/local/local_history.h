@@ -2,6 +2,10 @@
 // of the local store, and so never leaves this machine. Borrows its argument. Thread-safe.
 #pragma once
 
+#include <compare>
+#include <cstdint>
+#include <set>
+
 #include "fs/history/restore/history.h"
 #include "fs/local/border.h"
 
@@ -10,6 +14,15 @@ namespace kvfs::fs {
 class LocalHistory {
  public:
   using History = history::History;
+
+  // What a file keeps when it moves between a local and a shared name, which copies it.
+  struct Fingerprint {
+    uint64_t size = 0;
+    int64_t mtime_micros = 0;
+
+    static Fingerprint Of(const pb::Inode& record);
+    auto operator<=>(const Fingerprint&) const = default;
+  };
 
   // `follow` brings the paths of the shadows up to date.
   LocalHistory(Border* border, std::function<Task<Errno>()> follow)
@@ -40,6 +53,10 @@ class LocalHistory {
   // Follows an undo that has brought shared directories back, in the same way. `group` was undone.
   Task<Errno> UndoBelow(history::RewindRequest request, const std::vector<Bytes>* directories,
                         const pb::ChangeGroup* group);
+  // Follows an undo that has removed or replaced the shared files `displaced`. Those that `group`
+  // had moved there from a local name get that name back. Replaces no local file.
+  Task<Errno> UndoSharing(history::RewindRequest request, const std::set<Fingerprint>* displaced,
+                          const pb::ChangeGroup* group);
   bool HasNamesIn(Ino directory) const { return shadows_->Find(directory) != 0; }
 
  private:
@@ -54,6 +71,10 @@ class LocalHistory {
   // Returns nothing while history is off.
   Task<FsResult<std::vector<Mapping>>> MappingsOf(Bytes path);
   Task<Errno> RewindShadow(const Mapping* mapping, const history::RewindRequest* request);
+  // Whether a file at or below the request's path, which is one of the local store, was among
+  // `files` at its time.
+  Task<FsResult<bool>> HeldAnyOf(history::RewindRequest request,
+                                 const std::set<Fingerprint>* files);
   // `shown` is the path that programs see for what `request` changes.
   Task<Errno> Run(history::RewindRequest request, Ino directory, Bytes shown,
                   History::Rewound* outcome);

@@ -119,6 +119,50 @@ class Undo(unittest.TestCase):
         self.on(1, "kvfs undo", code=2)
         self.assertEqual(self.on(1, SHOW), "./new/.env:2\n./old/.env:1\n./old/f:1\n")
 
+    def test_local_name_returns_after_it_got_a_shared_one(self):
+        self.given("mkdir a b c c/.env d; echo 1 > a/.env; echo 2 > b/.env; echo 3 > c/.env/f; "
+                   "echo 4 > d/.env; echo 5 > d/old")
+        before = self.on(1, SHOW)
+        self.on(1, "kvfs local share b/.env; kvfs undo")
+        self.assertEqual(self.on(1, SHOW), before)
+        self.on(1, "mv a/.env new; mv c/.env tree; mv d/.env d/old")
+        after = self.on(1, SHOW)
+        self.assertIn(f"restore {self.path}/a/.env", self.on(1, "kvfs undo --dry-run"))
+        self.assertEqual(self.on(1, SHOW), after)
+        self.on(1, "kvfs undo; kvfs sync .")
+        self.assertEqual(self.on(1, SHOW), before)
+        eventually(lambda: self.assertEqual(self.on(2, SHOW), "./d/old:5\n"))
+
+    def test_local_file_that_was_only_deleted_stays_deleted(self):
+        self.given("echo 1 > .env; echo 1 > f")
+        self.on(1, "echo 2 > f; rm .env; kvfs undo")
+        self.assertEqual(self.on(1, SHOW), "./f:1\n")
+
+    def assert_linked(self, content, *names):
+        self.assertEqual([(self.path / name).read_text() for name in names], [content] * len(names))
+        self.assertEqual(len({(self.path / name).stat().st_ino for name in names}), 1)
+
+    def test_write_is_undone_under_all_hard_links_and_so_is_the_undo(self):
+        self.given("mkdir a b; echo 1 > a/f; ln a/f b/g")
+        self.on(1, "echo 2 >> a/f")
+        for content in ("1\n", "1\n2\n"):
+            self.on(1, "kvfs undo a/f")
+            self.assert_linked(content, "a/f", "b/g")
+
+    def test_write_and_removal_of_a_hard_link_are_undone_together(self):
+        self.given("echo 1 > f; ln f g")
+        self.on(1, "rm g; echo 2 >> f; kvfs undo")
+        self.assert_linked("1\n", "f", "g")
+
+    def test_file_that_got_a_hard_link_after_the_write_stays(self):
+        self.given("echo 1 | tee f g; ln g g2")
+        self.given("echo 2 | tee -a f g")
+        self.on(1, "ln f f2; ln g g3")
+        for name in "fg":
+            self.assertIn(f"NOT UNDONE {self.path}/{name}", self.on(1, f"kvfs undo {name}", code=2))
+        self.assert_linked("1\n2\n", "f", "f2")
+        self.assert_linked("1\n2\n", "g", "g2", "g3")
+
     def test_repository_that_was_used_since_stays_whole(self):
         self.given("repository")
         self.given("commit one")
@@ -161,6 +205,30 @@ class Undo(unittest.TestCase):
         self.on(1, "kvfs undo")
         self.assertIn("mine", self.on(1, "cat x"))
 
+    def test_resolve_is_undone_by_the_name_of_either_version(self):
+        self.given("echo 0 | tee a.txt b c")
+        with self.machines.apart():
+            for machine in (1, 2):
+                self.on(machine, "echo by $M | tee a.txt b c")
+        before = self.on(1, SHOW)
+        b_copy, c_copy = self.on(1, "ls b.conflict-* c.conflict-*").split()
+        for kept, undone in (("a.txt", "a.txt"), (b_copy, "b"), (c_copy, c_copy)):
+            self.on(1, f"kvfs resolve {kept} --keep")
+            resolved = self.on(1, SHOW)
+            self.assertNotEqual(resolved, before)
+            for wanted in (before, resolved, before):
+                self.on(1, f"kvfs undo {undone}")
+                self.assertEqual(self.on(1, SHOW), wanted)
+
+    def test_choice_without_a_path_resolves_the_current_directory(self):
+        self.given("mkdir here; echo 0 | tee x here/x")
+        with self.machines.apart():
+            for machine in (1, 2):
+                self.on(machine, "echo by $M | tee x here/x")
+        self.assertIn("PATH is empty", self.on(1, "kvfs resolve --newest ''", code=1))
+        self.assertNotIn("cannot be undone", self.on(1, "cd here; kvfs resolve --newest"))
+        self.assertEqual(self.on(1, "ls here; ls x.conflict-* | wc -l"), "x\n1\n")
+
     def test_history_on_a_terminal_and_a_copy_of_one_file(self):
         self.given("echo 1 > f")
         self.on(1, "mv f f~; echo 2 > f; rm f~")
@@ -176,6 +244,25 @@ class Undo(unittest.TestCase):
         self.assertIn("no such change", self.on(1, "kvfs undo --id 0-1-2", code=1))
         self.assertIn("is not an id", self.on(1, "kvfs undo --id latest", code=1))
         self.assertTrue(self.path.is_dir())
+
+
+class WithoutHistory(unittest.TestCase):
+    def test_resolve_warns_that_it_is_final_and_asks_on_a_terminal(self):
+        machines = JoinedMachines(2)
+        self.addCleanup(machines.close)
+        machines.shell(1, "", "kvfs history --keep off .; echo 0 | tee a b c d")
+        with machines.apart():
+            for machine in machines.all:
+                machines.shell(machine, "", "echo by $M | tee a b c d")
+        for answer, code, copies in (("", 1, 1), ("y", 0, 0)):
+            with Terminal(machines, 1, "kvfs", "resolve", "--newest", machines.path(1, "a")) as terminal:
+                self.assertIn("cannot be undone", terminal.read_until("[y/N]"))
+                terminal.type(answer)
+                self.assertEqual(terminal.finish()[0], code)
+            self.assertEqual(len(list(machines.path(1).glob("a.conflict-*"))), copies)
+        for command in ("kvfs resolve b --keep", "kvfs-admin conflicts resolve c --newest"):
+            self.assertIn("cannot be undone", machines.shell(1, "", command))
+        self.assertNotIn("cannot be undone", machines.shell(1, "", "kvfs resolve d --keep-both"))
 
 
 if __name__ == "__main__":

@@ -106,6 +106,12 @@ class ChangeScanner {
     for (const pb::Link& link : links) {
       changes_.emplace_back(change).place = PlaceOfLink(link);
     }
+    if (links.empty()) {  // it has lost its other names since
+      KVFS_ASSIGN_OR_RETURN(const auto present, rows_->ShownRecord(change.before, kPresent));
+      if (present.has_value() && present->has_sole_link()) {
+        changes_.emplace_back(change).place = PlaceOfLink(present->sole_link());
+      }
+    }
     return Status::Ok();
   }
 

@@ -6,10 +6,12 @@
 #include <map>
 #include <ranges>
 #include <set>
+#include <span>
 #include <unordered_set>
 #include <utility>
 
 #include "fs/history/entries/items.h"
+#include "fs/history/moments/related_changes.h"
 #include "fs/model/posix.h"
 
 namespace kvfs::fs::moments {
@@ -32,6 +34,52 @@ struct PlaceHash {
 };
 using Places =
     std::unordered_set<std::reference_wrapper<const Place>, PlaceHash, std::equal_to<Place>>;
+
+// Whether the change is of a file that existed at `tag` and has a name now that is not in `places`.
+// Names without a path, as in the trash, do not count.
+Result<bool> HasLinkOutside(const Rows& rows, DirectoryPaths* paths, const Change& change,
+                            int64_t tag, const Places& places) {
+  KVFS_ASSIGN_OR_RETURN(const auto present, rows.ShownRecord(change.before, kPresent));
+  if (!present.has_value() || present->has_sole_link()) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto before, rows.ShownRecord(change.before, tag));
+  if (!before.has_value()) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::vector<pb::Link> links, rows.PresentLinks(change.before));
+  for (const pb::Link& link : links) {
+    const Place place{.directory = link.parent(), .name = link.name()};
+    KVFS_ASSIGN_OR_RETURN(const auto* directory, paths->Find(link.parent(), kPresent, kPresent));
+    if (directory != nullptr && !places.contains(place)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+// Returns the files that the group has changed in place, and that have a hard link which is not in
+// `restored`. The undo makes a new file, so that name would no longer be a link to it.
+Result<std::set<Ino>> FindSplitFiles(const Rows& rows, DirectoryPaths* paths,
+                                     std::span<const Change> changes, std::span<const size_t> group,
+                                     const Places& restored) {
+  const int64_t before_tag = changes[group.front()].time.tag;
+  std::set<Ino> seen;
+  std::set<Ino> split;
+  for (const size_t i : group) {
+    const Change& change = changes[i];
+    const bool is_of_file =
+        !change.name_hash.has_value() && change.before.ino != change.before.home;
+    if (is_of_file && seen.insert(change.before.ino).second) {
+      KVFS_ASSIGN_OR_RETURN(const bool is_split,
+                            HasLinkOutside(rows, paths, change, before_tag, restored));
+      if (is_split) {
+        split.insert(change.before.ino);
+      }
+    }
+  }
+  return split;
+}
 
 }  // namespace
 
@@ -68,6 +116,11 @@ Status RecentChanges::Load() {
     if (!is_here && change.moved_to.has_value()) {
       KVFS_ASSIGN_OR_RETURN(const auto* destination, DirectoryOf(*change.moved_to, change));
       is_here = IsWanted(destination, *change.moved_to);
+    }
+    // A resolve that keeps the file as it is changes only its copies.
+    if (!is_here && directory != nullptr &&
+        IsInConflictCopy(directory->path + "/" + change.place.name, path_)) {
+      KVFS_ASSIGN_OR_RETURN(is_here, IsResolveOrItsUndo(*rows_, change));
     }
     is_wanted.push_back(is_here);
   }
@@ -203,6 +256,7 @@ Status RecentChanges::AddPaths(const Group& group, pb::UndoPlan* plan) {
     return paths_.Find(place.directory, plan->before_tag(), plan->after_tag());
   };
   Places contested_places;
+  Places later_names;  // that have been made, replaced or removed since
   std::set<Ino> contested_units;
   for (size_t i = 0; i < changes_.size(); ++i) {
     const Change& other = changes_[i];
@@ -211,12 +265,27 @@ Status RecentChanges::AddPaths(const Group& group, pb::UndoPlan* plan) {
     }
     if (other.time.tag < plan->after_tag()) {
       contested_places.insert(other.place);
+    } else if (other.name_hash.has_value()) {
+      later_names.insert(other.place);
     }
     KVFS_ASSIGN_OR_RETURN(const DirectoryPath* const directory, DirectoryOf(other.place, other));
     if (directory != nullptr && directory->unit != 0) {
       contested_units.insert(directory->unit);
     }
   }
+  const auto is_contested = [&](const Place& place, const DirectoryPath& directory) {
+    return contested_places.contains(place) || contested_units.contains(directory.unit);
+  };
+  Places restored(group.size());
+  for (const size_t i : group) {
+    const Place& place = changes_[i].place;
+    KVFS_ASSIGN_OR_RETURN(const DirectoryPath* const directory, directory_of(place));
+    if (directory != nullptr && !is_contested(place, *directory) && !later_names.contains(place)) {
+      restored.insert(place);
+    }
+  }
+  KVFS_ASSIGN_OR_RETURN(const std::set<Ino> split,
+                        FindSplitFiles(*rows_, &paths_, changes_, group, restored));
   for (const size_t i : group) {
     const Change& change = changes_[i];
     KVFS_ASSIGN_OR_RETURN(const DirectoryPath* const directory, directory_of(change.place));
@@ -225,7 +294,7 @@ Status RecentChanges::AddPaths(const Group& group, pb::UndoPlan* plan) {
     }
     const Bytes path = directory->path + "/" + change.place.name;
     plan->add_paths(path);
-    if (contested_places.contains(change.place) || contested_units.contains(directory->unit)) {
+    if (is_contested(change.place, *directory) || split.contains(change.before.ino)) {
       plan->add_contested(path);
     } else if (change.moved_to.has_value() && change.before.ino == change.before.home) {
       plan->add_moved(path);
@@ -259,7 +328,8 @@ Status RecentChanges::PlanUndo(const pb::MomentRequest::Undo& request, pb::Momen
   KVFS_RETURN_IF_ERROR(log_->Protect(plan->before_tag()).status());
   KVFS_RETURN_IF_ERROR(log_->Protect(plan->after_tag()).status());
   KVFS_RETURN_IF_ERROR(Describe(group, plan->mutable_group()));
-  return AddPaths(group, plan);
+  KVFS_ASSIGN_OR_RETURN(const Group whole, WithRelatedChanges(*rows_, moments_, changes_, group));
+  return AddPaths(whole, plan);
 }
 
 // ---- Space ----

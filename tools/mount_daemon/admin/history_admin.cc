@@ -407,6 +407,7 @@ Task<fs::Errno> HistoryAdmin::UndoBoth(const Request* request, fs::history::Rewi
   group.set_wall_last(request->group().last());
   fs::history::RewindRequest shared = undo;
   std::vector<Bytes> returned;  // the topmost directories that the undo brings back
+  std::set<fs::LocalHistory::Fingerprint> displaced;
   if (parts_.local != nullptr) {
     shared.has_local_names = std::bind_front(&fs::LocalHistory::HasNamesIn, parts_.local);
     shared.report = [&](const RewindStep& step) {
@@ -414,15 +415,22 @@ Task<fs::Errno> HistoryAdmin::UndoBoth(const Request* request, fs::history::Rewi
           (returned.empty() || !step.path.starts_with(returned.back() + "/"))) {
         returned.push_back(step.path);
       }
+      if (step.displaced != nullptr && !S_ISDIR(step.displaced->record.mode())) {
+        displaced.insert(fs::LocalHistory::Fingerprint::Of(step.displaced->record));
+      }
       undo.report(step);
     };
   }
   const fs::Errno done =
       co_await parts_.history->Undo(shared, request->has_group() ? &group : nullptr, outcome);
-  if (!done.ok() || returned.empty()) {
+  if (!done.ok() || parts_.local == nullptr) {
     co_return done;
   }
-  co_return co_await parts_.local->UndoBelow(undo, &returned, &outcome->undone);
+  if (!returned.empty()) {
+    const fs::Errno below = co_await parts_.local->UndoBelow(undo, &returned, &outcome->undone);
+    KVFS_CO_RETURN_IF_ERROR(below);
+  }
+  co_return co_await parts_.local->UndoSharing(undo, &displaced, &outcome->undone);
 }
 
 Task<Status> HistoryAdmin::BrowseBoth(const Request* request,

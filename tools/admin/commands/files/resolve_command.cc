@@ -19,6 +19,7 @@
 #include "tools/admin/connect/writable.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/confirm.h"
+#include "tools/common/cli/terminal.h"
 #include "tools/common/os/process.h"
 
 namespace kvfs::tools {
@@ -43,6 +44,27 @@ Status AnnounceSettling(const std::string& data_directory) {
   request.mutable_conflicts()->set_only_count(true);
   request.mutable_conflicts()->set_action(admin::ConflictsRequest::KEEP_BOTH);
   return Ask(data_directory, request).status();
+}
+
+// Says so, and returns true, if the choice may remove a version that no history will keep.
+bool WarnIfFinal(const std::string& data_directory, ResolveChoice choice) {
+  const bool may_drop_version = choice == ResolveChoice::kNewest ||
+                                choice == ResolveChoice::kKeep || choice == ResolveChoice::kNone;
+  if (!may_drop_version) {
+    return false;
+  }
+  ops::AdminRequest request;
+  request.mutable_history()->set_action(admin::HistoryRequest::LIST);
+  request.mutable_history()->set_omits_versions(true);
+  // A mount whose key is limited to a subtree has no history, and refuses the request.
+  const auto response = Ask(data_directory, request);
+  if (response.ok() && response->history().status().keep_micros() > 0) {
+    return false;
+  }
+  PrintError("warning",
+             "this mount keeps no history, so removing a version cannot be undone; --keep-both "
+             "removes none");
+  return true;
 }
 
 // What is done to one item.
@@ -305,9 +327,15 @@ Result<int> ConflictItemsCommand(const std::string& path, uint32_t limit, bool j
   return kExitOk;
 }
 
-Status PrepareToResolve(const std::string& path) {
-  const Result<MountedPath> place = LocatePath(path, /*follows_link=*/false);
-  return place.ok() ? AnnounceSettling(place->data_directory) : Status::Ok();
+Status PrepareToResolve(const ResolveFlags& flags) {
+  const Result<MountedPath> place = LocatePath(flags.path, /*follows_link=*/false);
+  if (!place.ok()) {
+    return Status::Ok();
+  }
+  if (!flags.json) {
+    WarnIfFinal(place->data_directory, flags.choice);
+  }
+  return AnnounceSettling(place->data_directory);
 }
 
 Result<int> ResolveCommand(const ResolveFlags& flags) {
@@ -335,6 +363,15 @@ Result<int> ResolveCommand(const ResolveFlags& flags) {
                                      " is none; `kvfs conflicts` lists them");
     }
     items.resize(1);
+  }
+  if (!only_lists && !items.empty()) {
+    const bool is_final = WarnIfFinal(place.data_directory, flags.choice);
+    // Without a choice, the command asks about each item anyway.
+    const bool asks =
+        is_final && flags.choice != ResolveChoice::kNone && !flags.dry_run && !flags.json;
+    if (asks && CanAsk() && !Confirm("Remove the other versions?", /*default_answer=*/false)) {
+      return Status::InvalidArgument("you have declined; nothing was changed");
+    }
   }
   ItemResolver resolver(flags);
   if (flags.choice != ResolveChoice::kNone) {

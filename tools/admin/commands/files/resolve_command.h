@@ -22,9 +22,10 @@ struct ResolveFlags {
 // Lists up to `limit` items at or below `path`, which is empty for the default mount.
 Result<int> ConflictItemsCommand(const std::string& path, uint32_t limit, bool json);
 
-// Puts the edits of the last seconds into the history of the mount that has `path`, so that a
-// resolution cannot take them away for good. Does nothing if no mount has the path.
-Status PrepareToResolve(const std::string& path);
+// Puts the edits of the last seconds into the history of the mount that has the path, so that a
+// resolution cannot take them away for good, or warns that it keeps none. Does nothing if no mount
+// has the path.
+Status PrepareToResolve(const ResolveFlags& flags);
 
 // Applies the choice to each item at or below the path that it fits, and lists the others.
 Result<int> ResolveCommand(const ResolveFlags& flags);
