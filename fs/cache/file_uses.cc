@@ -1,6 +1,9 @@
 #include "fs/cache/file_uses.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
 
 #include "kvcore/api/local_replica.h"
 #include "kvcore/base/coding.h"
@@ -9,22 +12,63 @@
 namespace kvfs::fs {
 namespace {
 
-// Returns the names that the file, whose record a commit has written, has lost by it. A commit does
-// not say what a name led to before, but an unlink or rename leaves little doubt.
-std::vector<const NameChange*> NamesLostBy(const pb::Inode& file,
-                                           const std::vector<NameChange>& names) {
-  std::vector<const NameChange*> lost;
-  const bool is_named =
-      std::ranges::any_of(names, [&](const auto& one) { return one.inode.ino == file.ino(); });
-  for (const NameChange& one : names) {
-    const bool is_last =
-        one.parent == file.last_link().parent() && one.name == file.last_link().name();
-    if (one.inode.ino != file.ino() && (is_named || is_last)) {
-      lost.push_back(&one);
+using NameInParent = std::pair<Ino, ByteView>;
+
+NameInParent LastNameOf(const pb::Inode& file) {
+  return {file.last_link().parent(), file.last_link().name()};
+}
+
+// Whether the edits can be those of a rename, which never shares its record with other calls.
+bool MayBeRename(const TreeEdits& edits) {
+  constexpr size_t kMaxNames = 4;  // of a rename that puts the file it replaces into the trash
+  if (edits.names.size() > kMaxNames) {
+    return false;
+  }
+  std::set<NameInParent> deleted;
+  for (const pb::Inode& file : edits.files) {
+    if (file.nlink() == 0) {
+      deleted.insert(LastNameOf(file));
     }
   }
-  return lost;
+  for (const NameChange& directory : edits.removed_directories) {
+    deleted.emplace(directory.parent, directory.name);
+  }
+  const bool may_be_exchange = edits.names.size() == 2 && deleted.empty();
+  return may_be_exchange || std::ranges::any_of(edits.names, [&](const NameChange& one) {
+           return one.inode.ino == 0 && !deleted.contains({one.parent, one.name});
+         });
 }
+
+// Tells which names each file has lost. A record does not say what a name led to before, but an
+// unlink or rename leaves little doubt. Borrows the edits.
+class LostNames {
+ public:
+  explicit LostNames(const TreeEdits& edits) : may_be_rename_(MayBeRename(edits)) {
+    for (const NameChange& one : edits.names) {
+      names_.emplace(NameInParent(one.parent, one.name), &one);
+    }
+  }
+
+  std::vector<const NameChange*> Of(const pb::Inode& file) const {
+    const auto is_its = [&](const auto& one) { return one.second->inode.ino == file.ino(); };
+    std::vector<const NameChange*> lost;
+    if (may_be_rename_ && std::ranges::any_of(names_, is_its)) {
+      for (const auto& one : names_) {
+        if (!is_its(one)) {
+          lost.push_back(one.second);
+        }
+      }
+    } else if (const auto last = names_.find(LastNameOf(file));
+               last != names_.end() && !is_its(*last)) {
+      lost.push_back(last->second);
+    }
+    return lost;
+  }
+
+ private:
+  const bool may_be_rename_;
+  std::map<NameInParent, const NameChange*> names_;
+};
 
 }  // namespace
 
@@ -95,13 +139,13 @@ uint64_t FileUses::KeyOf(const NameChange& name) const {
 }
 
 void FileUses::PassOn(const TreeEdits& edits, bool passes_keeping) {
-  constexpr size_t kMaxNames = 4;  // of a rename that puts the file it replaces into the trash
+  const LostNames lost(edits);
   for (const pb::Inode& file : edits.files) {
     std::optional<Use> use = cache_->UseOf(file.ino());
-    if (use.has_value() && edits.names.size() <= kMaxNames) {
+    if (use.has_value()) {
       use->home = 0;
       use->is_kept &= passes_keeping;
-      for (const NameChange* const name : NamesLostBy(file, edits.names)) {
+      for (const NameChange* const name : lost.Of(file)) {
         cache_->SetUse(KeyOf(*name), use);
       }
     }

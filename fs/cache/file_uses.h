@@ -3,6 +3,7 @@
 // its new versions are fetched until it is evicted. Borrows its arguments. Thread-safe.
 #pragma once
 
+#include <set>
 #include <vector>
 
 #include "fs/cache/pin_moves.h"
@@ -12,11 +13,12 @@
 
 namespace kvfs::fs {
 
-// What one commit has done to names and regular files.
+// What one commit, or one record of another machine, has done to names and regular files.
 struct TreeEdits {
   std::vector<NameChange> names;
   std::vector<pb::Inode> files;
   std::vector<NameChange> removed_directories;  // each with the name that it had
+  std::set<Ino> made_directories;
 };
 
 class FileUses {
@@ -31,7 +33,7 @@ class FileUses {
   Status KeepIfWhole(const pb::Inode& file);
   // Follows a commit of this machine.
   void FollowOwn(const TreeEdits& edits, const client::Commit& commit);
-  // Follows another machine's commit, while the chunks that it has replaced are still here. Appends
+  // Follows another machine's record, while the chunks that it has replaced are still here. Appends
   // the kept files that may lack content now.
   Status FollowForeign(const TreeEdits& edits, std::vector<InodeRef>* to_fetch);
   // Keeps `file` if the file that has or had the name `former` was kept. Returns whether that is

@@ -20,6 +20,8 @@ void AddEdit(Ino home, ByteView ck, std::optional<ByteView> value, TreeEdits* ed
     if (Result<pb::Inode> record = DecodeInode(*value); record.ok() && S_ISREG(record->mode())) {
       edits->files.push_back(std::move(*record));
     }
+  } else if (ck == keys::Alive() && value.has_value()) {
+    edits->made_directories.insert(home);
   } else if (ck == keys::Grave() && value.has_value()) {
     if (const Result<pb::Inode> tombstone = DecodeInode(*value); tombstone.ok()) {
       const pb::Link& link = tombstone->sole_link();

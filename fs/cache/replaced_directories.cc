@@ -18,13 +18,14 @@ bool LeadsToDirectory(const NameChange& name) {
   return name.inode.ino != 0 && name.inode.ino == name.inode.home;
 }
 
-// Returns the directories that have lost a name by the commit, each with that name. A commit does
+// Returns the directories that have lost a name by the record, each with that name. A record does
 // not say what a name led to before, but a rename leaves little doubt.
 std::vector<NameChange> NamesThatDirectoriesLeft(const TreeEdits& edits) {
   std::vector<NameChange> left = edits.removed_directories;
   if (edits.names.size() == 2) {
     for (size_t i = 0; i < 2; ++i) {
-      if (LeadsToDirectory(edits.names[i])) {
+      if (LeadsToDirectory(edits.names[i]) &&
+          !edits.made_directories.contains(edits.names[i].inode.ino)) {
         const NameChange& other = edits.names[1 - i];
         left.push_back({other.parent, other.name, edits.names[i].inode});
       }

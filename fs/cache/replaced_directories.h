@@ -18,7 +18,7 @@ class ReplacedDirectories {
  public:
   ReplacedDirectories(client::Client* client, FileUses* uses) : client_(client), uses_(uses) {}
 
-  // Follows another machine's commit. Appends the inodes for which PassOn() has work.
+  // Follows another machine's record. Appends the inodes for which PassOn() has work.
   void Follow(const TreeEdits& edits, std::vector<InodeRef>* to_check);
   // Passes the uses on to the files that have taken a path since the last call, until `stop` is
   // set. Returns the files that are kept from now on.

@@ -12,6 +12,7 @@ namespace {
 constexpr size_t kMaxOriginalNames = 8;
 constexpr size_t kMaxRemoved = 1024;
 constexpr size_t kMaxGuesses = 4;
+constexpr size_t kMaxNamesakeReads = 32;
 
 }  // namespace
 
@@ -57,6 +58,19 @@ void SimilarFiles::NoteOverwritten(const pb::Inode& record) {
   }
 }
 
+Task<std::optional<InodeRef>> SimilarFiles::FindNamesake(
+    const pb::Inode* file, const std::vector<Removed>* removed) const {
+  for (size_t i = 0; i < std::min(removed->size(), kMaxNamesakeReads); ++i) {
+    const InodeRef ref = (*removed)[i].ref;
+    const auto former = co_await LoadInode(client_, ref);
+    if (former.ok() && former->record.last_link().parent() == file->sole_link().parent() &&
+        former->record.last_link().name() == file->sole_link().name()) {
+      co_return ref;
+    }
+  }
+  co_return std::nullopt;
+}
+
 Task<std::vector<InodeRef>> SimilarFiles::Guess(InodeRef file) {
   std::vector<InodeRef> guesses;
   const auto add = [&](InodeRef ref) {
@@ -99,10 +113,17 @@ Task<std::vector<InodeRef>> SimilarFiles::Guess(InodeRef file) {
   }
   if (!near.empty()) {
     const uint64_t size = inode->record.size();
-    add(std::ranges::min(near, {}, [size](const Removed& one) {
-          return std::max(one.size, size) - std::min(one.size, size);
-        }).ref);
+    const InodeRef latest = near.front().ref;
+    std::ranges::stable_sort(near, {}, [size](const Removed& one) {
+      return std::max(one.size, size) - std::min(one.size, size);
+    });
+    // One record can replace many files of about the same size.
+    const std::optional<InodeRef> namesake = co_await FindNamesake(&inode->record, &near);
+    if (namesake.has_value()) {
+      add(*namesake);
+    }
     add(near.front().ref);
+    add(latest);
   }
   for (const InodeRef ref : open_->All()) {  // a filter such as `sed -i` is reading its input
     if (is_near(ref)) {

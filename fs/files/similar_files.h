@@ -1,11 +1,12 @@
 // SimilarFiles: guesses which file a new one is a version of. Programs save by writing a temporary
-// file, whose content leaves the machine before the rename shows what it replaces. A wrong guess
+// file, whose content leaves the machine before or with the rename. A wrong guess
 // only costs time. Borrows its arguments. Thread-safe.
 #pragma once
 
 #include <deque>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <vector>
 #include "fs/files/chunk_reader.h"
 #include "fs/files/file_table.h"
@@ -35,6 +36,9 @@ class SimilarFiles {
     uint64_t size = 0;
   };
 
+  // Returns the first of `removed` that had the name which `file` has now.
+  Task<std::optional<InodeRef>> FindNamesake(const pb::Inode* file,
+                                             const std::vector<Removed>* removed) const;
   Task<std::vector<InodeRef>> Guess(InodeRef file);
   Task<void> AddChunksOf(const pb::Inode* record, uint64_t position,
                          std::vector<client::ChunkDrop>* bases) const;

@@ -61,6 +61,22 @@ class AsOrdinaryUser(Watching):
             self.shell(1, script)
             self.assert_prints(*events)
 
+    def test_calls_in_quick_succession_raise_the_events_of_each_file(self):
+        self.shell(1, "echo 1 > d/gone; echo 1 > d/mode")
+        self.assert_shows(2, "cat d/mode", "1")
+        self.watch("inotifywait", "-mr", "--format=%e %w%f", "d")
+        self.assert_prints("Watches established.")
+        os.unlink(self.path(1, "d/gone"))
+        os.symlink("old", self.path(1, "d/link"))
+        os.chmod(self.path(1, "d/mode"), 0o600)
+        self.assert_prints("DELETE d/gone", "CREATE d/link", "ATTRIB d/mode")
+
+        Path(self.path(1, "d/tmp")).write_text("saved")
+        os.rename(self.path(1, "d/tmp"), self.path(1, "d/old"))
+        either = r"(?m)^(MOVED_TO|CLOSE_WRITE,CLOSE) d/old$"  # the rename may share the write's record
+        eventually(lambda: self.assertRegex(self.output.read_text(), either), 30)
+        self.assertEqual(Path(self.path(2, "d/old")).read_text(), "saved")
+
 
 class AsRoot(Watching):
     def test_tail_and_node_follow_a_file_that_is_replaced(self):

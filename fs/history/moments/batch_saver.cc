@@ -169,11 +169,22 @@ void BatchSaver::Put(Bytes key, const std::optional<pb::SavedItem>& saved) {
   added_[std::move(key)] = std::move(value);
 }
 
+bool BatchSaver::ChangesEntriesOf(Ino directory) const {
+  const auto first = items_.lower_bound(ItemSubject(directory, keys::DentryPrefix()));
+  return first != items_.end() && first->second.subject.home == directory &&
+         first->second.subject.is_entry();
+}
+
 Result<Cause::Cause> BatchSaver::CauseOf(const Item& item) {
   assert(item.is_read && "Examine() reads each item that gets its first row");
   if (item.subject.is_record()) {
     const Owner& owner = owners_.at(item.subject.owner);
-    return CauseBetween(*owner.before, owner.after);
+    const Cause::Cause cause = CauseBetween(*owner.before, owner.after);
+    // One record can remove a subdirectory and make another, which changes only the times.
+    const bool follows_entries = cause == Cause::ATTRIBUTES &&
+                                 owner.before->owner_set_at() == owner.after->owner_set_at() &&
+                                 ChangesEntriesOf(item.subject.owner);
+    return follows_entries ? Cause::NAMED : cause;
   }
   const Result<pb::Dentry> entry =
       item.subject.is_entry() ? DecodeDentry(*item.before) : Status::NotFound("no entry");

@@ -56,6 +56,7 @@ class BatchSaver {
   Status ReadBefore(Item* item) const;
   Result<const Owner*> OwnerOf(InodeRef ref);
   Result<bool> IsVisible(Item* item);
+  bool ChangesEntriesOf(Ino directory) const;
   Result<pb::HistoryEntry::Cause> CauseOf(const Item& item);
   // Adds the change to the item's row if an undo would not take it back together with the first.
   Status SaveIfLater(const Bytes& subject, Item* item, int64_t tag);

@@ -1,4 +1,4 @@
-// What another machine's commit means to a program that watches files. Pure.
+// What another machine's record means to a program that watches files. Pure.
 #pragma once
 
 #include <vector>
@@ -14,12 +14,14 @@ struct FileEvent {
   EntryName to{};     // of a move
   InodeRef inode{};   // empty for a deletion
   bool is_directory = false;
-  bool is_new = false;  // a directory that the commit has made
+  bool is_new = false;  // a directory that the record has made
   Ino displaced = 0;    // what the kernel had under the name that is deleted or replaced
 };
 
 // Returns the event that asks a watcher to look at the whole directory.
 FileEvent DirectoryEvent(Ino directory);
-std::vector<FileEvent> EventsOf(const std::vector<client::Change>& commit);
+// Returns the events of one record, which may hold many calls: deletions with children first, then
+// creations with parents first, then changes of inodes.
+std::vector<FileEvent> EventsOf(const std::vector<client::Change>& changes);
 
 }  // namespace kvfs::fs

@@ -14,10 +14,12 @@ namespace {
 
 using Call = Echo::Call;
 
-// Above a thousand commits a second, echoes leave the processor to sync.
-constexpr int64_t kMicrosPerCommit = 1000;
+// Above a thousand events a second, echoes leave the processor to sync.
+constexpr int64_t kMicrosPerEvent = 1000;
 constexpr int64_t kFloodMicros = 200'000;
 constexpr int64_t kFloodPauseMicros = 20'000;
+// A flood outlasts the gap between two records of a busy writer.
+constexpr int64_t kFloodLingerMicros = 250'000;
 
 Task<FsResult<std::vector<EntryName>>> NamesOfFile(client::Client* client,
                                                    const LoadedInode* file) {
@@ -60,16 +62,17 @@ void FileEvents::SetSink(EchoSink* sink) {
   queue_ = {};
 }
 
-std::set<EntryName> FileEvents::Note(const std::vector<client::Change>& commit) {
+std::set<EntryName> FileEvents::Note(const std::vector<client::Change>& changes) {
   std::set<EntryName> moved;
   if (sink_ == nullptr) {
     return moved;
   }
-  std::vector<FileEvent> events = EventsOf(commit);
+  std::vector<FileEvent> events = EventsOf(changes);
   const int64_t now = parts_.env.clock->MonotonicMicros();
   const std::lock_guard lock(mutex_);
   flood_until_ =
-      std::clamp(flood_until_ + kMicrosPerCommit, now, now + kFloodMicros + 2 * kFloodPauseMicros);
+      std::min<int64_t>(std::max(flood_until_, now) + std::ssize(events) * kMicrosPerEvent,
+                        now + kFloodMicros + kFloodLingerMicros);
   for (FileEvent& event : events) {
     const bool is_move = event.kind == FileEvent::Kind::kMove;
     const EntryName& target = is_move ? event.to : event.entry;

@@ -1,4 +1,4 @@
-// FileEvents: turns other machines' commits into echoes, one at a time. Owned by the Vfs; borrows
+// FileEvents: turns other machines' records into echoes, one at a time. Owned by the Vfs; borrows
 // its parts. Thread-safe.
 #pragma once
 
@@ -33,9 +33,9 @@ class FileEvents {
 
   // Null turns events off.
   void SetSink(EchoSink* sink);
-  // Queues the events of one commit. Returns the old names of directories that an echo will move in
+  // Queues the events of one record. Returns the old names of directories that an echo will move in
   // the kernel; `on_entry_changed` is called for them afterwards.
-  std::set<EntryName> Note(const std::vector<client::Change>& commit);
+  std::set<EntryName> Note(const std::vector<client::Change>& changes);
 
  private:
   // A watch keeps its inode in the kernel, so nobody watches what the kernel does not know.
@@ -61,7 +61,7 @@ class FileEvents {
   std::atomic<EchoSink*> sink_{nullptr};
   EventQueue queue_;
   bool is_pumping_ = false;
-  int64_t flood_until_ = 0;  // ahead of the clock while commits arrive faster than echoes should go
+  int64_t flood_until_ = 0;  // ahead of the clock while events arrive faster than echoes should go
 };
 
 }  // namespace kvfs::fs

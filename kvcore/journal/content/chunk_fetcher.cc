@@ -34,6 +34,12 @@ bool HasDelta(const Received& received, int index) {
   });
 }
 
+bool HasSeveralFiles(const pb::Record& record) {
+  return std::ranges::any_of(record.puts(), [&](const pb::Reference& put) {
+    return RefOf(put).ino != RefOf(record.puts(0)).ino;
+  });
+}
+
 }  // namespace
 
 Received::Received(pb::FetchReply* from) : reply(from) {
@@ -95,7 +101,10 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, i
                                                            Source source) {
   constexpr int kRecordsAhead = 128;
   const bool is_thin = shared_.caches();
-  const bool expects_deltas = is_thin || HasDelta(*received, index);
+  // The chunks of one file that came whole say nothing about the next file.
+  const bool has_untried_files =
+      source.vault == nullptr && HasSeveralFiles(received->reply->records(index));
+  const bool expects_deltas = is_thin || has_untried_files || HasDelta(*received, index);
   std::vector<Lacked> lacked;
   KVFS_CO_ASSIGN_OR_RETURN(const Outcome outcome,
                            co_await FindLacked(received, index, /*only_data=*/false, &lacked));

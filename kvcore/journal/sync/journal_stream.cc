@@ -33,6 +33,18 @@ std::optional<bool> HasNewChunks(replication::LocalStore* store, const pb::Fetch
   return all == 0 ? std::nullopt : std::optional(lacking * kToleratedOneIn <= all);
 }
 
+// Returns how many of the chunks that the reply had no room for are fetched at once: about as many
+// bytes as a reply has. Otherwise a record of small files would take a round trip for every few.
+uint32_t FetchWidthFor(const pb::Record& record, uint32_t max_bytes) {
+  constexpr uint64_t kMaxFetchWidth = 64;
+  const auto new_chunks =
+      static_cast<uint64_t>(std::ranges::count_if(record.puts(), &pb::Reference::is_new));
+  const uint64_t mean_bytes =
+      std::clamp<uint64_t>(record.bytes() / std::max<uint64_t>(new_chunks, 1), 1, kMinFetchBytes);
+  return std::max(max_bytes / kMinFetchBytes,
+                  static_cast<uint32_t>(std::min(max_bytes / mean_bytes, kMaxFetchWidth)));
+}
+
 }  // namespace
 
 // The state of the stream from one peer. Only one Fetch() uses it at a time.
@@ -413,7 +425,7 @@ Task<Status> JournalStream::ApplyRecord(Link* link, Received* received, int inde
   if (!record->puts().empty() && shared_.journal->HasApplied(itself)) {
     co_return Status::Ok();
   }
-  const ChunkFetcher::Source source{link->peer, link->max_bytes / kMinFetchBytes,
+  const ChunkFetcher::Source source{link->peer, FetchWidthFor(*record, link->max_bytes),
                                     4 * link->transfer_micros};
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_covered, co_await shared_.journal->TrimIfCopied(record));
   Result<ChunkFetcher::Outcome> fetched = ChunkFetcher::Outcome::kComplete;

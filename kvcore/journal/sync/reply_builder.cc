@@ -52,9 +52,15 @@ Task<bool> ReplyBuilder::Add(pb::Record record) {
     rest_.set_more(true);
     co_return false;
   }
+  std::map<uint64_t, uint64_t> puts_by_file;
+  for (const pb::Reference& put : record.puts()) {
+    ++puts_by_file[RefOf(put).ino];
+  }
   pb::SupersededPuts superseded;
   for (int i = 0; i < record.puts_size(); ++i) {
-    if (TrySupersede(record, record.puts(i))) {
+    const uint64_t file_bytes = record.bytes() * puts_by_file[RefOf(record.puts(i)).ino] /
+                                static_cast<uint64_t>(record.puts_size());
+    if (TrySupersede(record, record.puts(i), file_bytes)) {
       superseded.add_puts(i);
     } else if (request_->is_thin() && record.puts(i).ref().level() == 0 &&
                HasChunk(record.puts(i))) {
@@ -84,7 +90,8 @@ pb::FetchReply ReplyBuilder::Finish() {
   return std::move(rest_);
 }
 
-bool ReplyBuilder::TrySupersede(const pb::Record& record, const pb::Reference& put) {
+bool ReplyBuilder::TrySupersede(const pb::Record& record, const pb::Reference& put,
+                                uint64_t file_bytes) {
   // A put cancels a queued drop, so this one is later, unless it is concurrent.
   const Result<Bytes> stored = store_->Get(ReferenceKey(Table::kDrop, IdOf(put), RefOf(put)));
   const Result<pb::PendingDrop> drop = stored.ok() ? ParseDrop(*stored) : stored.status();
@@ -92,16 +99,18 @@ bool ReplyBuilder::TrySupersede(const pb::Record& record, const pb::Reference& p
     return false;
   }
   const Dot dropper{drop->actor(), drop->counter()};
-  if (std::exchange(last_dropper_, dropper) != dropper) {
+  const auto [dropper_bytes, is_unread] =
+      dropper_bytes_.try_emplace({drop->actor(), drop->counter()});
+  if (is_unread) {
     const Result<pb::Record> later = ReadRecord(store_, dropper);
-    last_dropper_bytes_ = later.ok() ? later->total_bytes() : UINT64_MAX;
+    dropper_bytes->second = later.ok() ? later->total_bytes() : UINT64_MAX;
   }
   // Without the horizon, a continuous writer could keep the peer waiting for ever.
   if (!Has(horizon_, dropper)) {
     return false;
   }
-  const uint64_t delayed_bytes = last_dropper_bytes_ - record.total_bytes();
-  if (delayed_bytes / kMaxDelayedPerSavedByte > record.bytes()) {
+  const uint64_t delayed_bytes = dropper_bytes->second - record.total_bytes();
+  if (delayed_bytes / kMaxDelayedPerSavedByte > file_bytes) {
     return false;
   }
   Raise(&superseded_by_, dropper.epoch, dropper.counter);

@@ -3,7 +3,9 @@
 // Borrows its arguments. One task uses it.
 #pragma once
 
+#include <map>
 #include <set>
+#include <utility>
 #include <vector>
 #include "kvcore/api/local_replica.h"
 #include "kvcore/journal/content/reply_packing.h"
@@ -34,7 +36,8 @@ class ReplyBuilder {
  private:
   bool HasChunk(const pb::Reference& put) const;
   // Whether a later record drops the reference, and the peer should wait for that. Notes it.
-  bool TrySupersede(const pb::Record& record, const pb::Reference& put);
+  // `file_bytes` is the share of the record that belongs to the put's file.
+  bool TrySupersede(const pb::Record& record, const pb::Reference& put, uint64_t file_bytes);
   Task<bool> TryDelta(replication::ChunkRef ref, pb::ChunkData* chunk);
   // Returns what the file had at and beside the position, as far as the peer has that.
   std::vector<replication::ChunkId> ReplacedChunks(replication::ChunkRef ref) const;
@@ -51,8 +54,8 @@ class ReplyBuilder {
   const Frontier horizon_;
   uint64_t bytes_ = 0;
   Frontier superseded_by_;
-  Dot last_dropper_;  // caches the total bytes of that record
-  uint64_t last_dropper_bytes_ = 0;
+  // Caches the total bytes of the records that drop a chunk, by actor and counter.
+  std::map<std::pair<uint64_t, uint64_t>, uint64_t> dropper_bytes_;
   std::vector<replication::ChunkId> sent_with_record_;
   pb::FetchReply compressible_;
   pb::FetchReply rest_;

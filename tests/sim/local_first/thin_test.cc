@@ -147,6 +147,18 @@ TEST_F(Thin, FileInDailyUseOutlastsScansThatOpenEachFileTwice) {
   EXPECT_EQ(Read(kB, "abcd"), Chunks("abcd"));
 }
 
+TEST_F(Thin, CacheFollowsAFileThatIsSavedAmongOthers) {
+  Publish(kA, "file", "a");
+  EXPECT_EQ(Read(kB, "file"), Chunks("a"));
+  for (const char* name : {"b", "c", "d", "e", "f", "g"}) {
+    Write(kA, name, Chunks(name));
+  }
+  ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("g"), std::string("file")), 0);
+  Sleep(10 * kSecond);
+  EXPECT_TRUE(Has(kB, 'g'));
+  EXPECT_FALSE(Has(kB, 'b'));
+}
+
 TEST_F(Thin, FileThatOutgrowsTheCacheIsNotFetched) {
   Publish(kA, "file", "a");
   EXPECT_EQ(Read(kB, "file"), Chunks("a"));

@@ -99,6 +99,26 @@ TEST_F(Traffic, InsertedByteIsFoundInATemporaryFile) {
   EXPECT_LT(bytes, kChunkBytes);
 }
 
+TEST_F(Traffic, FilesOfOneSizeThatAreSavedTogetherTravelAsDeltas) {
+  std::map<std::string, Bytes> files;
+  for (const char* const name : {"a", "b", "c", "d", "e", "g"}) {
+    files[name] = RandomBytes(kChunkBytes);
+    Write(kA, name, files[name]);
+  }
+  Sleep(kHour);
+  Isolate(kA);
+  const uint64_t bytes = CostOf([&] {
+    for (auto& [name, content] : files) {
+      Write(kA, "temporary", content.replace(10, 5, "saved"));
+      ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("temporary"), name), 0);
+    }
+  });
+  EXPECT_LT(bytes, kChunkBytes);
+  for (const auto& [name, content] : files) {
+    EXPECT_TRUE(Read(kB, name) == content) << name;
+  }
+}
+
 TEST_F(Traffic, ReplacedFileIsFoundBeforeTheRenameReturns) {
   std::optional<LateClient> late;
   nodes_.Run(mounts_[kA].Stop());
