@@ -1,4 +1,5 @@
 // How many bytes and round trips a change or a first copy costs.
+#include <map>
 #include "kvcore/api/forwarding_client.h"
 #include "tests/sim/local_first/machines_test_support.h"
 
@@ -106,14 +107,14 @@ TEST_F(Traffic, FilesOfOneSizeThatAreSavedTogetherTravelAsDeltas) {
     Write(kA, name, files[name]);
   }
   Sleep(kHour);
+  SwitchOff(kC);  // so that B fetches from the writer and forwards nothing
   Isolate(kA);
-  const uint64_t bytes = CostOf([&] {
-    for (auto& [name, content] : files) {
-      Write(kA, "temporary", content.replace(10, 5, "saved"));
-      ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("temporary"), name), 0);
-    }
-  });
-  EXPECT_LT(bytes, kChunkBytes);
+  for (auto& [name, content] : files) {
+    Write(kA, "temporary", content.replace(10, 5, "saved"));
+    ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("temporary"), std::string(name)), 0);
+  }
+  Sleep(kSecond);
+  EXPECT_LT(TrafficOf([&] { Heal(); }), kChunkBytes);
   for (const auto& [name, content] : files) {
     EXPECT_TRUE(Read(kB, name) == content) << name;
   }
