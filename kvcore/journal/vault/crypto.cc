@@ -66,18 +66,16 @@ CipherContext StartCipher(ByteView key, uint64_t nonce, bool seals) {
 }  // namespace
 
 Bytes DrawBytes(env::Random* random, size_t size) {
-  // PosixRandom reads this many values ahead, and each run of a VM's snapshot would repeat them.
-  // The kernel's generator is seeded anew when a snapshot is resumed.
-  constexpr int kBufferedValues = 32;
-  for (int skipped = 0; skipped < kBufferedValues; ++skipped) {
-    random->Next();
-  }
   Bytes bytes;
   while (bytes.size() < size) {
     PutFixed64(&bytes, random->Next());
   }
   bytes.resize(size);
   return bytes;
+}
+
+Bytes DrawKey(env::Random* random, ByteView secret, ByteView use) {
+  return Derive(secret, "draw", DrawBytes(random, kKeyBytes) + DigestOf(use));
 }
 
 Bytes DigestOf(ByteView bytes) { return Bytes(AsBytes(Sha256(bytes))); }

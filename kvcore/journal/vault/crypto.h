@@ -14,8 +14,11 @@ inline constexpr size_t kKeyBytes = 32;
 inline constexpr size_t kTagBytes = 16;
 inline constexpr size_t kSignatureBytes = 64;
 
-// Returns bytes for a key or a salt, which were not in memory before the call.
+// A VM's snapshot that is resumed twice repeats these bytes, so they must not be a key.
 Bytes DrawBytes(env::Random* random, size_t size);
+// Returns a key that depends on `secret` and `use` too, as in RFC 8937. Even if `random` repeats
+// itself, the key stays secret, and differs for each `use`.
+Bytes DrawKey(env::Random* random, ByteView secret, ByteView use);
 Bytes DigestOf(ByteView bytes);
 // Compares in constant time.
 bool AreEqual(ByteView a, ByteView b);
@@ -23,7 +26,8 @@ bool AreEqual(ByteView a, ByteView b);
 // Derives a key for one purpose. `secret` must not be empty.
 Bytes Derive(ByteView secret, ByteView purpose, ByteView context = {});
 
-// Appends the encrypted bytes and their tag. A key must never seal twice with one nonce.
+// Appends the encrypted bytes and their tag. A key and nonce must never seal different bytes, so
+// each key is derived from what it seals.
 void Seal(ByteView key, uint64_t nonce, ByteView plain, Bytes* out);
 std::optional<Bytes> Unseal(ByteView key, uint64_t nonce, ByteView sealed);
 

@@ -12,7 +12,8 @@ namespace kvfs::journal::vault {
 namespace {
 
 constexpr size_t kFileSaltBytes = 16;
-constexpr size_t kFooterBytes = kKeyIdBytes + kFileSaltBytes + sizeof(uint32_t) + kSignatureBytes;
+constexpr size_t kFooterBytes =
+    kKeyIdBytes + 2 * kFileSaltBytes + sizeof(uint32_t) + kSignatureBytes;
 constexpr size_t kPaddingUnit = 4096;
 constexpr char kPlainItem = 0;
 constexpr char kCompressedItem = 1;
@@ -29,7 +30,8 @@ DataFileBuilder::DataFileBuilder(WritingKey key, env::Random* random)
       salt_(DrawBytes(random, kFileSaltBytes)),
       file_key_(Derive(key_.key.secret(), "file", salt_)) {}
 
-// Each file has a key of its own, so an offset is a nonce that never repeats.
+// Two runs of a VM's snapshot share the file's key and offsets, and go on with different items. So
+// the key of an item depends on its bytes.
 pb::Item DataFileBuilder::Add(ByteView digest, ByteView plain) {
   const Bytes frame = replication::Compress(plain, {}, replication::Effort::kLow);
   const Bytes stored =
@@ -37,7 +39,7 @@ pb::Item DataFileBuilder::Add(ByteView digest, ByteView plain) {
   pb::Item item;
   item.set_digest(Bytes(digest));
   item.set_offset(content_.size());
-  Seal(file_key_, item.offset(), stored, &content_);
+  Seal(Derive(file_key_, "item", digest), item.offset(), stored, &content_);
   item.set_size(static_cast<uint32_t>(content_.size() - item.offset()));
   return item;
 }
@@ -58,8 +60,9 @@ DataFile DataFileBuilder::Finish(int64_t millis, std::optional<pb::Batch> batch,
   PutLengthPrefixed(&plain, trailer_.SerializeAsString());
   const size_t unpadded = start + plain.size() + kTagBytes + kFooterBytes;
   plain.append((kPaddingUnit - unpadded % kPaddingUnit) % kPaddingUnit, '\0');
-  Seal(file_key_, start, plain, &content_);
-  content_ += key_.key.id() + salt_;
+  const Bytes trailer_salt = Derive(file_key_, "salt", DigestOf(plain)).substr(0, kFileSaltBytes);
+  Seal(Derive(file_key_, "trailer", trailer_salt), start, plain, &content_);
+  content_ += key_.key.id() + salt_ + trailer_salt;
   PutFixed32(&content_, static_cast<uint32_t>(plain.size() + kTagBytes));
   content_ += Sign(key_.signing_seed, ByteView(content_).substr(start));
   std::string path = PathOf(trailer_.has_batch() ? kLogDirectory : kPacksDirectory,
@@ -91,10 +94,11 @@ Result<DataFile> OpenTail(const std::string& path, uint64_t file_size, ByteView 
     return forged;
   }
   const size_t footer = tail.size() - kFooterBytes;
-  DataFile file{
-      path, Derive(key.secret(), "file", tail.substr(footer + kKeyIdBytes, kFileSaltBytes)), {}};
-  const std::optional<Bytes> plain =
-      Unseal(file.file_key, file_size - tail.size(), tail.substr(0, footer));
+  const ByteView salt = tail.substr(footer + kKeyIdBytes, kFileSaltBytes);
+  const ByteView trailer_salt = tail.substr(footer + kKeyIdBytes + kFileSaltBytes, kFileSaltBytes);
+  DataFile file{path, Derive(key.secret(), "file", salt), {}};
+  const std::optional<Bytes> plain = Unseal(Derive(file.file_key, "trailer", trailer_salt),
+                                            file_size - tail.size(), tail.substr(0, footer));
   ByteView rest = plain.has_value() ? ByteView(*plain) : ByteView();
   ByteView message;
   if (!GetLengthPrefixed(&rest, &message) || !file.trailer.ParseFromString(Bytes(message))) {
@@ -112,7 +116,8 @@ Result<DataFile> OpenTail(const std::string& path, uint64_t file_size, ByteView 
 
 Result<Bytes> OpenItem(ByteView file_key, const pb::Item& item, ByteView sealed) {
   const Status altered = Status::Corruption(item.file() + " of the vault was altered");
-  std::optional<Bytes> stored = Unseal(file_key, item.offset(), sealed);
+  std::optional<Bytes> stored =
+      Unseal(Derive(file_key, "item", item.digest()), item.offset(), sealed);
   if (!stored.has_value() || stored->empty()) {
     return altered;
   }

@@ -1,12 +1,9 @@
 // The phrase, and the files of a vault.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
-#include <array>
+#include <algorithm>
 
-#include "kvcore/env/posix/posix_random.h"
 #include "kvcore/journal/vault/crypto.h"
 #include "kvcore/journal/vault/data_file.h"
 #include "kvcore/journal/vault/keys_file.h"
@@ -51,6 +48,17 @@ class VaultFormats : public ::testing::Test {
     const Result<Bytes> data =
         OpenItem(opened->file_key, item, file.substr(item.offset(), item.size()));
     return data.ok() ? std::optional(*data) : std::nullopt;
+  }
+
+  // Whether the two have 16 equal bytes at one offset, as a repeated key stream gives.
+  static bool ShareABlock(ByteView one, ByteView other) {
+    constexpr size_t kBlock = 16;
+    for (size_t i = 0; i + kBlock <= std::min(one.size(), other.size()); ++i) {
+      if (one.substr(i, kBlock) == other.substr(i, kBlock)) {
+        return true;
+      }
+    }
+    return false;
   }
 
   CountingRandom random_;
@@ -124,25 +132,31 @@ TEST_F(VaultFormats, DataFileShowsNothingAndNoticesAnyChange) {
   }
 }
 
-// A forked process has the same memory, as a second run of a VM's snapshot does.
-TEST_F(VaultFormats, CopiesOfAProcessDrawDifferentSalts) {
-  constexpr ssize_t kSaltBytes = 16;
-  env::posix::PosixRandom random;
-  random.Next();  // fills its buffer
-  std::array<int, 2> ends{};
-  ASSERT_EQ(pipe(ends.data()), 0);
-  const pid_t child = fork();
-  ASSERT_GE(child, 0);
-  const Bytes salt = DrawBytes(&random, kSaltBytes);
-  if (child == 0) {
-    _exit(write(ends[1], salt.data(), salt.size()) == kSaltBytes ? 0 : 1);
-  }
-  close(ends[1]);
-  Bytes other(kSaltBytes, '\0');
-  EXPECT_EQ(read(ends[0], other.data(), other.size()), kSaltBytes);
-  close(ends[0]);
-  EXPECT_EQ(waitpid(child, nullptr, 0), child);
-  EXPECT_NE(salt.substr(0, 8), other.substr(0, 8));
+// A copy of an object is what the second run of a VM's snapshot has.
+TEST_F(VaultFormats, TwoRunsOfASnapshotShareNoKeyStreamInADataFile) {
+  DataFileBuilder first(NewWritingKey(), &random_);
+  DataFileBuilder second = first;
+  const Bytes common = DigestOf("does not compress") + DigestOf("nor does this");
+  first.AddChunk(DigestOf(common + "1"), common + "1");
+  second.AddChunk(DigestOf(common + "2"), common + "2");
+  Bytes one;
+  Bytes other;
+  first.Finish(1, std::nullopt, &one);
+  second.Finish(1, std::nullopt, &other);
+  constexpr size_t kBeforeFooter = 3900;  // the item, and the trailer with its padding
+  EXPECT_FALSE(ShareABlock(one.substr(0, kBeforeFooter), other));
+}
+
+TEST_F(VaultFormats, TwoRunsOfASnapshotShareNoKeyStreamInAKeysFile) {
+  const Bytes sender = NewSecret();
+  const Recipients recipients{{PublicKeyOf(NewSecret())}, {}};
+  pb::Keys keys;
+  keys.set_phrase_key(NewSecret());
+  CountingRandom repeated = random_;
+  keys.set_millis(1);
+  const Bytes one = MakeKeysFile(keys, sender, recipients, &random_);
+  keys.set_millis(2);
+  EXPECT_FALSE(ShareABlock(one, MakeKeysFile(keys, sender, recipients, &repeated)));
 }
 
 TEST_F(VaultFormats, ReaderOfAKeyCannotWriteWithIt) {

@@ -356,7 +356,7 @@ Task<Status> Keyring::Publish(FileKeys files, bool has_left) {
   Recipients recipients{.readers = {state_.phrase_key()}, .removed = NoticeRecipients(now)};
   next.set_own_roster_digest(RosterDigest(keys.roster(), recipients.removed));
   pb::Key* const own = next.add_keys();
-  own->set_secret(DrawBytes(parts_.random, kKeyBytes));
+  own->set_secret(DrawKey(parts_.random, parts_.secret, next.own_roster_digest()));
   own->set_id(KeyIdFor(own->secret(), PublicKeyOf(parts_.secret)));
   next.set_own_key_id(own->id());
   own->set_writer(parts_.self);

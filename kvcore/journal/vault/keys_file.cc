@@ -34,10 +34,10 @@ bool IsWellFormed(const pb::Keys& keys) {
 }  // namespace
 
 Bytes MakeRoot(ByteView phrase_secret, const Founder& founder, env::Random* random) {
-  const Bytes salt = DrawBytes(random, kKeyBytes);
   Bytes plain;
   PutFixed64(&plain, founder.node);
   plain += founder.key;
+  const Bytes salt = DrawKey(random, phrase_secret, plain);
   Bytes root = Bytes(kRootMark) + salt;
   Seal(Derive(phrase_secret, "root", salt), 0, plain, &root);
   return root + DigestOf(root);
@@ -77,12 +77,11 @@ bool IsFileName(std::string_view name) {
 
 Bytes MakeKeysFile(const pb::Keys& keys, ByteView own_secret, const Recipients& recipients,
                    env::Random* random) {
-  const Bytes body_key = DrawBytes(random, kKeyBytes);
+  const Bytes plain = replication::SerializeInOrder(keys);
+  const Bytes body_key = DrawKey(random, own_secret, plain);
   Bytes body;
-  Seal(body_key, 0, replication::SerializeInOrder(keys), &body);
+  Seal(body_key, 0, plain, &body);
   const Bytes body_digest = DigestOf(body);
-  const Bytes ephemeral = DrawBytes(random, kKeyBytes);
-  Bytes file = PublicKeyOf(ephemeral);
 
   std::map<Bytes, Bytes> contents;  // by recipient, so that no key seals two boxes
   Bytes notice(1, kNoticeBox);
@@ -94,6 +93,12 @@ Bytes MakeKeysFile(const pb::Keys& keys, ByteView own_secret, const Recipients& 
   for (const Bytes& removed : recipients.removed) {
     contents.emplace(removed, notice);
   }
+  Bytes all_contents = body_digest;
+  for (const auto& [recipient, content] : contents) {
+    all_contents += recipient + content;
+  }
+  const Bytes ephemeral = DrawKey(random, own_secret, all_contents);
+  Bytes file = PublicKeyOf(ephemeral);
   Bytes boxes;
   for (const auto& [recipient, content] : contents) {
     const std::optional<Bytes> once = Agree(ephemeral, recipient);
