@@ -367,6 +367,17 @@ class Rebuilt(VaultCase):
         self.m.converge()
         self.assert_recovers(2)
 
+    def test_vault_is_remembered_although_its_note_is_lost(self):
+        self.add(2)
+        peers = self.m.data(2) / "kvfs.peers"
+        wait_for("the list of peers", lambda: peers.exists() and "=" in peers.read_text())
+        self.m.remount(2)  # moves the note to a table
+        self.kvfs(2, "umount")
+        for path in (*self.m.data(2).glob("*.sst"), *self.m.data(2).glob("[0-9]*.log")):
+            path.write_bytes(bytes(path.stat().st_size))
+        self.assertIn(f"kvfs vault add {self.place}", self.kvfs(2, "rebuild", "--data", self.m.data(2)))
+        self.assertEqual(self.vault(2)["place"], self.place)
+
 
 class Thin(VaultCase):
     count = 2

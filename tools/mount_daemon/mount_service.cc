@@ -469,7 +469,8 @@ class MountServiceImpl final : public MountService {
                      &verify_admin_.emplace(own_node_->cluster_node()->db(), &*local_node_));
       admin_.Register(ops::AdminCommand::kPause,
                       &pause_admin_.emplace(own_node_.get(), places_.data_directory));
-      admin_.Register(ops::AdminCommand::kVault, &vault_admin_.emplace(own_node_->cluster_node()));
+      admin_.Register(ops::AdminCommand::kVault,
+                      &vault_admin_.emplace(own_node_->cluster_node(), places_.data_directory));
       admin_.Register(ops::AdminCommand::kTunnel,
                       &tunnel_admin_.emplace(own_node_.get(), places_.data_directory));
     }

@@ -29,6 +29,10 @@ inline Bytes AttachmentKey(ByteView vault_id) {
   return replication::NodeLocalKey(Bytes("vaults/").append(vault_id));
 }
 
+// A pb::Attachments in the data directory, which outlasts damage to the store. Only a rebuild reads
+// it.
+inline constexpr char kAttachmentsFileName[] = "kvfs.vaults";
+
 class Notes {
  public:
   Notes(replication::LocalStore* store, ByteView vault_id)

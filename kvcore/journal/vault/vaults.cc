@@ -287,6 +287,14 @@ std::vector<admin::VaultStatus> Vaults::Describe() const {
   return all;
 }
 
+pb::Attachments Vaults::attachments() const {
+  pb::Attachments all;
+  for (const Loop& loop : loops()) {
+    *all.add_attachments() = loop->visitor()->attachment();
+  }
+  return all;
+}
+
 // ---- For the journal ----
 
 void Vaults::Touch(const std::vector<client::ChunkRef>& files) {

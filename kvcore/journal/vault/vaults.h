@@ -30,6 +30,7 @@ class Vaults {
   Task<Result<bool>> Remove(std::string place);
   void Request(Depth depth);
   std::vector<admin::VaultStatus> Describe() const;
+  pb::Attachments attachments() const;
 
   // ---- For the journal ----
 

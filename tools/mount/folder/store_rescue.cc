@@ -4,10 +4,12 @@
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/rescued_records.h"
+#include "kvcore/journal/vault/archive.h"
 #include "kvcore/journal/vault/notes.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/proto/vault.pb.h"
+#include "tools/common/os/durable_files.h"
 #include "tools/mount/folder/damaged_engine.h"
 #include "tools/mount/folder/damaged_log.h"
 #include "tools/mount/folder/rescued_paths.h"
@@ -127,6 +129,7 @@ class SharedRescue {
 
   Result<UnsentLoss> Run() {
     KVFS_RETURN_IF_ERROR(Copy());
+    KVFS_RETURN_IF_ERROR(TakeListedVaults());
     KVFS_RETURN_IF_ERROR(to_.ForEachRecord(std::bind_front(&UnsentAudit::AddRecord, &audit_)));
     const UnsentAudit::Findings findings = audit_.Finish();
     KVFS_ASSIGN_OR_RETURN(UnsentLoss loss, Describe(findings));
@@ -181,6 +184,21 @@ class SharedRescue {
     }
     attachment.clear_own_key();
     return to_.Put(key, attachment.SerializeAsString());
+  }
+
+  // The damage may have hit the notes, or this list. Either is enough.
+  Status TakeListedVaults() {
+    namespace vault = journal::vault;
+    const Result<std::string> saved = ReadWholeFile(from_ + "/" + vault::kAttachmentsFileName);
+    vault::pb::Attachments listed;
+    if (!saved.ok() || !listed.ParseFromString(*saved)) {
+      return Status::Ok();
+    }
+    for (const vault::pb::Attachment& attachment : listed.attachments()) {
+      KVFS_RETURN_IF_ERROR(TakeVault(vault::AttachmentKey(vault::VaultIdOf(attachment.root())),
+                                     attachment.SerializeAsString()));
+    }
+    return Status::Ok();
   }
 
   Status TakeJournal(ByteView key, ByteView value) {

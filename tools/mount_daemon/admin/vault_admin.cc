@@ -1,9 +1,25 @@
 #include "tools/mount_daemon/admin/vault_admin.h"
 
+#include <spdlog/spdlog.h>
+
+#include "kvcore/journal/vault/notes.h"
 #include "kvcore/journal/vault/vaults.h"
 #include "kvcore/ops/journal_status.h"
+#include "tools/common/os/durable_files.h"
 
 namespace kvfs::tools {
+
+// The command has taken effect, so a failure here is not its failure.
+void VaultAdmin::SaveAttachments() {
+  const std::lock_guard lock(saving_);
+  const std::string path = data_directory_ + "/" + journal::vault::kAttachmentsFileName;
+  const Status saved =
+      ReplaceFile(path, node_->journal()->vaults()->attachments().SerializeAsString(), 0600);
+  if (!saved.ok()) {
+    spdlog::warn("{}; after `kvfs rebuild`, check which vaults `kvfs status` lists",
+                 saved.message());
+  }
+}
 
 Task<ops::AdminResponse> VaultAdmin::Handle(ops::AdminRequest request) {
   using journal::vault::Depth;
@@ -24,6 +40,9 @@ Task<ops::AdminResponse> VaultAdmin::Handle(ops::AdminRequest request) {
   }
   if (!status.ok()) {
     co_return ops::ErrorResponse(status.Annotate(asked.place()));
+  }
+  if (asked.action() == admin::VaultRequest::ADD || asked.action() == admin::VaultRequest::REMOVE) {
+    SaveAttachments();
   }
   ops::AdminResponse response;
   *response.mutable_journal() = ops::DescribeJournal(node_);
