@@ -73,8 +73,8 @@ const char* AdviceFor(const env::JobState& job) {
   }
   if (job.name == "vault") {
     return job.last_error.code() == Code::kNoSpace
-               ? "Make room at the vault's place; deleting files in the folder frees none. The "
-                 "upload then continues."
+               ? "Make room at the vault's place; the upload then continues. Deleting files in the "
+                 "folder helps only if no large change is waiting."
                : "Until then the vault gets no changes from that machine; `kvfs sync` there tries "
                  "again.";
   }

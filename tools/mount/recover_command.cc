@@ -227,10 +227,10 @@ Result<int> Recover(const RecoverFlags& flags) {
     return state.status().Annotate(place);
   }
   PrintRecoveredState(*state);
-  KVFS_ASSIGN_OR_RETURN(const bool is_whole,
-                        flags.is_trial ? TryRecovery(recovery->get())
-                                       : WriteRecovered(recovery->get(), &scratch, target));
-  return is_whole && state->unusable_batches == 0 ? kExitOk : kExitProblems;
+  const Result<bool> is_whole = flags.is_trial ? TryRecovery(recovery->get())
+                                               : WriteRecovered(recovery->get(), &scratch, target);
+  KVFS_RETURN_IF_ERROR(is_whole.status());
+  return *is_whole && state->unusable_batches == 0 ? kExitOk : kExitProblems;
 }
 
 }  // namespace kvfs::tools

@@ -199,8 +199,11 @@ Result<Bytes> HandOverPhrase(const std::string& file, const VaultFolder& folder,
     return Status::InvalidArgument(
         "the phrase must lie neither in the folder, with which it would be lost, nor in a vault");
   }
-  KVFS_RETURN_IF_ERROR(file.empty() ? ShowPhrase(secret)
-                                    : WritePhraseFile(file, journal::vault::FormatPhrase(secret)));
+  if (file.empty()) {
+    KVFS_RETURN_IF_ERROR(ShowPhrase(secret));
+  } else {
+    KVFS_RETURN_IF_ERROR(WritePhraseFile(file, journal::vault::FormatPhrase(secret)));
+  }
   return secret;
 }
 

@@ -175,8 +175,13 @@ Task<void> JournalStream::AwaitParked(env::NodeId peer, pb::FetchRequest request
 }
 
 Task<void> JournalStream::Recall(env::NodeId peer) {
-  // The stream's next call meets the same error, and reports it.
-  (void)(co_await Refresh(peer)).ok();
+  const Status recalled = co_await Refresh(peer);
+  // A peer that is off or has restarted is normal, and the stream's next call deals with it.
+  const bool is_normal =
+      recalled.ok() || env::IsUnanswered(recalled) || recalled.code() == Code::kBusy;
+  if (!is_normal && !shared_.is_closing() && IsWanted(peer)) {
+    env::Job(shared_.jobs, kReceiveJob, peer).Report(recalled, kRecallMicros);
+  }
 }
 
 Task<Result<pb::FetchReply>> JournalStream::Park(env::NodeId peer, pb::FetchRequest request) {
@@ -293,7 +298,8 @@ Task<void> JournalStream::Run(env::NodeId peer) {
     if (!status.ok()) {
       if (ahead.has_value()) {
         Task<Result<pb::FetchReply>>& useless = *ahead;
-        (void)(co_await useless).ok();
+        const Result<pb::FetchReply> unused = co_await useless;
+        env::KeepWorst(&status, unused.status());
         ahead.reset();
       }
       const bool is_down = !shared_.progress->IsConnected(peer);

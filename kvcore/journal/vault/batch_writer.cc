@@ -89,8 +89,11 @@ Task<Status> BatchWriter::Drain() {
   const Status created = co_await sending;
   Sent sent = std::move(*unlisted_);
   if (created.code() == Code::kNoSpace) {
-    // If this fails too, the part is deleted later as a torn file.
-    (void)(co_await archive_->storage->Delete(sent.file.path)).ok();
+    const Status deleted = co_await archive_->storage->Delete(sent.file.path);
+    if (!deleted.ok()) {  // the part is deleted later as a torn file
+      co_return Status::NoSpace(created.message() +
+                                "; the written part stays: " + deleted.message());
+    }
   }
   KVFS_CO_RETURN_IF_ERROR(created);
   co_return archive_->catalog.Add(std::move(sent.file), sent.size, sent.key);

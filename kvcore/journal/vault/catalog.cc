@@ -89,6 +89,16 @@ Status Catalog::MarkRetired(const std::string& path) {
   return Put(path, std::move(file));
 }
 
+Status Catalog::UnmarkRetired(const std::string& path) {
+  const auto found = files_.find(path);
+  if (found == files_.end()) {
+    return Status::Ok();
+  }
+  pb::KnownFile file = found->second;
+  file.set_is_retired(false);
+  return Put(path, std::move(file));
+}
+
 Status Catalog::MarkDamaged(const std::string& path) {
   const auto found = files_.find(path);
   if (found == files_.end() || found->second.is_damaged()) {
@@ -176,7 +186,7 @@ Task<Status> Catalog::Learn(const Listing* listing) {
     const auto known = files_.find(path);
     const bool is_known = known != files_.end() && known->second.size() == size;
     // A torn file may be one that is still arriving.
-    if ((is_known && !known->second.is_torn()) ||
+    if ((is_known && IsReadable(known->second)) ||
         (refused_.contains(path) && refused_[path] == size)) {
       continue;
     }
@@ -210,11 +220,24 @@ Task<Status> Catalog::Learn(const Listing* listing) {
       continue;
     }
     refused_[path] = size;
-    if (known != files_.end()) {
-      KVFS_CO_RETURN_IF_ERROR(Forget(path));
-    }
+    KVFS_CO_RETURN_IF_ERROR(Refuse(path, size, *KeyIdOf(path, **tail)));
   }
   co_return Status::Ok();
+}
+
+Status Catalog::Refuse(const std::string& path, uint64_t size, ByteView key_id) {
+  KVFS_ASSIGN_OR_RETURN(const bool is_void, keyring_->IsOfFormerMember(key_id));
+  const auto known = files_.find(path);
+  if (!is_void) {
+    return known == files_.end() ? Status::Ok() : Forget(path);
+  }
+  if (known != files_.end() && known->second.is_void()) {
+    return Status::Ok();
+  }
+  pb::KnownFile file;
+  file.set_size(size);
+  file.set_is_void(true);
+  return Put(path, std::move(file));
 }
 
 Status Catalog::ForgetUnlisted(const std::string& directory, const Listing& listing) {
@@ -276,7 +299,7 @@ Result<Catalog::Copies> Catalog::Locate(ByteView chunk) const {
   for (const bool wants_reliable : {true, false}) {
     for (const Location& location : entry.locations()) {
       const auto file = files_.find(location.file());
-      if (file != files_.end() && !file->second.is_torn() &&
+      if (file != files_.end() && IsReadable(file->second) &&
           IsReliable(file->second) == wants_reliable) {
         copies.all.push_back(location);
         copies.is_reliable |= wants_reliable;
@@ -289,7 +312,7 @@ Result<Catalog::Copies> Catalog::Locate(ByteView chunk) const {
 std::optional<Bytes> Catalog::SealOf(const std::string& path) const {
   const std::lock_guard lock(mutex_);
   const auto file = files_.find(path);
-  if (file == files_.end() || file->second.is_torn()) {
+  if (file == files_.end() || !IsReadable(file->second)) {
     return std::nullopt;
   }
   return file->second.file_key();

@@ -35,10 +35,13 @@ class Catalog {
   uint64_t setbacks() const { return setbacks_; }
   // Returns how many files it has found altered or gone since the last call.
   uint64_t TakeLosses() { return std::exchange(losses_, 0); }
+  bool has_losses() const { return losses_ > 0; }
 
   Status Add(DataFile file, uint64_t size, const pb::Key& key);
   Status Forget(const std::string& path);
   Status MarkRetired(const std::string& path);
+  // Only for a file that no checkpoint in the vault retires.
+  Status UnmarkRetired(const std::string& path);
   Status MarkDamaged(const std::string& path);
   // Erases the index entries of forgotten files.
   Status PruneIndex();
@@ -61,6 +64,8 @@ class Catalog {
   // Reads the files that it does not know.
   Task<Status> Learn(const Listing* listing);
   Task<Result<std::optional<Bytes>>> ReadTail(std::string path, uint64_t size);
+  // Keeps a former member's file as *void*, so that a checkpoint retires it. Forgets any other.
+  Status Refuse(const std::string& path, uint64_t size, ByteView key_id);
   Status ForgetUnlisted(const std::string& directory, const Listing& listing);
   // Marks the files that batches have retired or reported as damaged.
   Status FollowBatches();

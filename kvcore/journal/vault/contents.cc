@@ -38,10 +38,10 @@ std::set<std::string> FilesWithMessagesOf(const pb::Batch& batch) {
 std::vector<std::string> CountingBatches(const Files& files, bool takes_incomplete) {
   const auto is_sound = [&](const std::string& path) {
     const auto file = files.find(path);
-    return file != files.end() && !file->second.is_torn() && !file->second.is_damaged();
+    return file != files.end() && IsReadable(file->second) && !file->second.is_damaged();
   };
   const auto is_visible = [&](const std::string& path) {
-    return files.contains(path) && !files.at(path).is_torn();
+    return files.contains(path) && IsReadable(files.at(path));
   };
   std::vector<std::string> readable;
   std::map<env::NodeId, int64_t> complete_until;
@@ -117,7 +117,9 @@ Contents Summarize(const Files& files, bool takes_incomplete) {
 std::vector<std::string> DoomedBy(const pb::Batch& checkpoint, const Files& files) {
   std::set<std::string> doomed;
   for (const std::string& path : checkpoint.retired()) {
-    if (files.contains(path)) {
+    // A batch that was retired as void may have come to count.
+    if (files.contains(path) &&
+        CoversAll(RecordsOf(checkpoint), RecordsOf(files.at(path).batch()))) {
       doomed.insert(path);
     }
   }

@@ -16,9 +16,10 @@ namespace kvfs::journal::vault {
 using Files = std::map<std::string, pb::KnownFile>;  // by path
 using CountList = google::protobuf::RepeatedPtrField<replication::pb::BranchCount>;
 
+inline bool IsReadable(const pb::KnownFile& file) { return !file.is_torn() && !file.is_void(); }
 // Whether a writer may rely on the file's chunks.
 inline bool IsReliable(const pb::KnownFile& file) {
-  return !file.is_torn() && !file.is_retired() && !file.is_damaged();
+  return IsReadable(file) && !file.is_retired() && !file.is_damaged();
 }
 inline bool IsCheckpoint(const pb::Batch& batch) { return !batch.pages().empty(); }
 
@@ -42,7 +43,7 @@ struct Contents {
 Contents Summarize(const Files& files, bool takes_incomplete = false);
 
 // Returns the files that a checkpoint has retired and that are still there, packs first. It leaves
-// out a pack with messages of a batch that stays.
+// out a batch with further records, and a pack with messages of a batch that stays.
 std::vector<std::string> DoomedBy(const pb::Batch& checkpoint, const Files& files);
 // Returns the users that may still need them.
 std::set<env::NodeId> AwaitedFor(const pb::Batch& checkpoint, const std::set<env::NodeId>& users,

@@ -71,6 +71,13 @@ TEST_F(VaultContents, PackWithMessagesOfALivingBatchIsNotDoomed) {
   EXPECT_THAT(DoomedBy(*checkpoint, files_), ElementsAre("packs/q", "log/old"));
 }
 
+TEST_F(VaultContents, BatchWithFurtherRecordsIsNotDoomed) {
+  AddBatch("log/further", 2, 4);
+  pb::Batch* const checkpoint = AddCheckpoint("log/c", 2);
+  checkpoint->add_retired("log/further");
+  EXPECT_THAT(DoomedBy(*checkpoint, files_), IsEmpty());
+}
+
 TEST_F(VaultContents, ReleaseCountsOnceItsRecordsAreHere) {
   const pb::Batch checkpoint = *AddCheckpoint("log/a", 2);
   const auto awaited = [&](uint64_t applied) {

@@ -11,6 +11,10 @@ constexpr uint64_t kLargeWindowBytes = 4U << 20;
 constexpr uint64_t kSmallWindowBytes = 256U << 10;
 constexpr uint64_t kKeptWindowBytes = 48U << 20;
 
+// A recovery reads each of up to 2,048 small log files twice, so they must all stay. The minimum
+// bounds the length of the list.
+uint64_t CostOf(const Bytes& window) { return std::max<uint64_t>(window.size(), 16U << 10); }
+
 }  // namespace
 
 ItemReader::SharedWindow ItemReader::FindWindow(const std::string& file, uint64_t offset) {
@@ -47,8 +51,8 @@ Task<Result<ItemReader::SharedWindow>> ItemReader::FetchWindow(std::string file,
                            co_await storage_->Read(file, window->start, window->size));
   const std::lock_guard lock(mutex_);
   windows_.push_front(window);
-  for (kept_bytes_ += window->size; kept_bytes_ > kKeptWindowBytes; windows_.pop_back()) {
-    kept_bytes_ -= windows_.back()->size;
+  for (kept_bytes_ += CostOf(window->bytes); kept_bytes_ > kKeptWindowBytes; windows_.pop_back()) {
+    kept_bytes_ -= CostOf(windows_.back()->bytes);
   }
   co_return windows_.front();
 }

@@ -50,7 +50,7 @@ class ItemReader {
 
   std::mutex mutex_;                                    // guards the rest
   std::list<SharedWindow> windows_;                     // the latest first
-  uint64_t kept_bytes_ = 0;                             // the sum of their sizes
+  uint64_t kept_bytes_ = 0;                             // the sum of their costs
   std::set<std::pair<std::string, uint64_t>> fetched_;  // the large windows, by file and number
   std::set<std::string> damaged_;
 };

@@ -38,19 +38,20 @@ Bytes KeyIdFor(ByteView secret, ByteView writer_key) {
   return Derive(secret, "key id", writer_key).substr(0, kKeyIdBytes);
 }
 
-Bytes RosterDigest(const pb::Roster& roster, const std::vector<Bytes>& notice_recipients) {
-  Bytes covered = roster.SerializeAsString();
-  for (const Bytes& key : notice_recipients) {
-    covered += key;
-  }
-  return DigestOf(covered);
+bool IsByMember(const pb::Key& key, const Machines& machines) {
+  const auto writer = machines.members.find(key.writer());
+  return writer != machines.members.end() && key.id() == KeyIdFor(key.secret(), writer->second.key);
 }
 
 // A removed machine may have passed on a key that it had made up in another's name.
 bool IsTrusted(const pb::Key& key, const Machines& machines) {
   const auto is_member = [&](env::NodeId node) { return machines.members.contains(node); };
-  return is_member(key.writer()) && std::ranges::all_of(key.relays(), is_member) &&
-         key.id() == KeyIdFor(key.secret(), machines.members.at(key.writer()).key);
+  return IsByMember(key, machines) && std::ranges::all_of(key.relays(), is_member);
+}
+
+bool IsExpelled(const Bytes& public_key, const Machines& machines) {
+  return std::ranges::contains(machines.removed_keys, public_key) ||
+         std::ranges::contains(machines.read_only_keys | std::views::values, public_key);
 }
 
 void MergeKey(pb::Key key, env::NodeId sender, pb::Keyring* ring) {
@@ -204,6 +205,9 @@ Task<Status> Keyring::Take(Candidate file) {
   for (const std::string& path : keys.earlier()) {
     AddOnce(state_.mutable_kept(), path);
   }
+  for (const std::string& path : keys.ignored()) {
+    AddOnce(state_.mutable_ignored(), path);
+  }
   AddOnce(state_.mutable_kept(), file.path);
   ++version_;
   pb::Keyring next = state_;
@@ -264,11 +268,15 @@ bool Keyring::KeepsAnyOf(const std::vector<Listed>& keys_files) const {
   });
 }
 
-bool Keyring::has_strangers() const {
-  return std::ranges::any_of(unread_, [this](const auto& file) {
-    return !file.second.content.empty() && !file.second.opened.has_value() &&
-           !std::ranges::contains(state_.kept(), file.first);
-  });
+std::optional<std::string> Keyring::FindStranger() const {
+  for (const auto& [path, file] : unread_) {
+    const bool is_vouched_for =
+        std::ranges::contains(state_.kept(), path) || std::ranges::contains(state_.ignored(), path);
+    if (!file.content.empty() && !file.opened.has_value() && !is_vouched_for) {
+      return path;
+    }
+  }
+  return std::nullopt;
 }
 
 // A recovery follows these files from the founder on, so it needs even those that this machine
@@ -314,6 +322,28 @@ Task<Status> Keyring::Verify() {
   co_return Status::Ok();
 }
 
+Task<Status> Keyring::DeleteTorn(int64_t age_millis) {
+  const int64_t now = parts_.clock->WallNanos() / 1'000'000;
+  google::protobuf::Map<std::string, int64_t> staying;
+  for (const auto& [path, file] : unread_) {
+    if (!file.content.empty() || std::ranges::contains(state_.kept(), path)) {
+      continue;
+    }
+    const int64_t since = state_.torn_millis().contains(path) ? state_.torn_millis().at(path) : now;
+    if (now - since < age_millis) {  // it may still be arriving
+      staying[path] = since;
+      continue;
+    }
+    const Status deleted = co_await parts_.storage->Delete(path);
+    KVFS_CO_RETURN_IF_ERROR(deleted);
+  }
+  if (staying.empty() && state_.torn_millis().empty()) {
+    co_return Status::Ok();
+  }
+  *state_.mutable_torn_millis() = staying;
+  co_return Save();
+}
+
 // ---- Writing ----
 
 std::vector<Bytes> Keyring::NoticeRecipients(const Machines& now) const {
@@ -333,10 +363,24 @@ std::vector<Bytes> Keyring::NoticeRecipients(const Machines& now) const {
   return {recipients.begin(), recipients.end()};
 }
 
+Bytes Keyring::PublishedDigest(const pb::Roster& roster, const Machines& now) const {
+  Bytes covered = roster.SerializeAsString();
+  for (const Bytes& key : NoticeRecipients(now)) {
+    covered += key;
+  }
+  // A member that cannot open a non-member's file waits to hear that it is ignored. Notices are
+  // left out, or two machines that have removed each other would answer each other for ever.
+  for (const auto& [path, file] : unread_) {
+    if (file.opened.has_value() && !file.opened->is_removal_notice) {
+      covered += path;
+    }
+  }
+  return DigestOf(covered);
+}
+
 Result<bool> Keyring::IsPublished() const {
   KVFS_ASSIGN_OR_RETURN(const Machines now, machines());
-  if (state_.own_roster_digest() !=
-      RosterDigest(parts_.membership->Encode(), NoticeRecipients(now))) {
+  if (state_.own_roster_digest() != PublishedDigest(parts_.membership->Encode(), now)) {
     return false;
   }
   return std::ranges::all_of(state_.keys(), [&](const pb::Key& key) {
@@ -354,7 +398,12 @@ Task<Status> Keyring::Publish(FileKeys files, bool has_left) {
   KVFS_CO_ASSIGN_OR_RETURN(const Machines now, machines());
   pb::Keyring next = state_;
   Recipients recipients{.readers = {state_.phrase_key()}, .removed = NoticeRecipients(now)};
-  next.set_own_roster_digest(RosterDigest(keys.roster(), recipients.removed));
+  next.set_own_roster_digest(PublishedDigest(keys.roster(), now));
+  for (const auto& [unread_path, unread] : unread_) {
+    if (unread.opened.has_value() && !MemberWithKey(now, unread.opened->sender).has_value()) {
+      AddOnce(next.mutable_ignored(), unread_path);
+    }
+  }
   pb::Key* const own = next.add_keys();
   own->set_secret(DrawKey(parts_.random, parts_.secret, next.own_roster_digest()));
   own->set_id(KeyIdFor(own->secret(), PublicKeyOf(parts_.secret)));
@@ -382,6 +431,7 @@ Task<Status> Keyring::Publish(FileKeys files, bool has_left) {
   *keys.mutable_keys() = next.keys();
   *keys.mutable_users() = next.users();
   *keys.mutable_earlier() = next.kept();
+  *keys.mutable_ignored() = next.ignored();
 
   Bytes file = MakeKeysFile(keys, parts_.secret, recipients, parts_.random);
   const std::string path = PathOf(kKeysDirectory, file);
@@ -416,6 +466,25 @@ Result<const pb::Key*> Keyring::Accept(ByteView key_id, const std::string& path)
   const pb::Key* const key = Find(key_id);
   const bool counts = key != nullptr && (IsTrusted(*key, now) || accepted_.contains(path));
   return counts ? key : nullptr;
+}
+
+Result<bool> Keyring::IsOfFormerMember(ByteView key_id) const {
+  KVFS_ASSIGN_OR_RETURN(const Machines now, machines());
+  if (const pb::Key* const known = Find(key_id); known != nullptr) {
+    return !IsByMember(*known, now);
+  }
+  // Any other unknown key may be a new member's, whose invitation has yet to arrive.
+  for (const Fetched& file : unread_ | std::views::values) {
+    if (!file.opened.has_value() || !IsExpelled(file.opened->sender, now)) {
+      continue;
+    }
+    for (const pb::Key& key : file.opened->keys.keys()) {
+      if (key.id() == key_id && key.id() == KeyIdFor(key.secret(), file.opened->sender)) {
+        return true;
+      }
+    }
+  }
+  return false;
 }
 
 Result<std::set<env::NodeId>> Keyring::Users() const {

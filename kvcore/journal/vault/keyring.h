@@ -48,6 +48,8 @@ class Keyring {
   Task<Status> Verify();
   // Writes again the files that these two have found altered or gone, and returns their number.
   Task<Result<uint64_t>> Restore();
+  // Deletes the files that each Read() has found torn for `age_millis`.
+  Task<Status> DeleteTorn(int64_t age_millis);
 
   // Whether the writing key is for exactly the present members, who have all other keys too, and
   // the non-members have their notices.
@@ -58,6 +60,8 @@ class Keyring {
 
   // Returns the key if the file may count. This is the one place where a writer is accepted.
   Result<const pb::Key*> Accept(ByteView key_id, const std::string& path) const;
+  // Whether the key is known to be that of a machine which is no member any more.
+  Result<bool> IsOfFormerMember(ByteView key_id) const;
   // Returns null if the key is unknown.
   const pb::Key* Find(ByteView key_id) const;
   // Changes whenever Accept() may accept more.
@@ -68,8 +72,9 @@ class Keyring {
   Result<std::set<env::NodeId>> Users() const;
   // Whether one of the listed files is known to be this vault's.
   bool KeepsAnyOf(const std::vector<Listed>& keys_files) const;
-  // Whether a machine may use the vault of which this one knows nothing yet.
-  bool has_strangers() const;
+  // Returns a keys file that neither this machine nor, as far as it knows, a member has opened. It
+  // may be that of an unknown user, or remove this machine's inviter.
+  std::optional<std::string> FindStranger() const;
 
  private:
   struct Candidate {
@@ -89,6 +94,8 @@ class Keyring {
   std::set<Bytes> FindOutsiders() const;
   // Returns the public keys of the machines that may wrongly believe that their files count.
   std::vector<Bytes> NoticeRecipients(const Machines& now) const;
+  // Changes whenever a new keys file is due.
+  Bytes PublishedDigest(const pb::Roster& roster, const Machines& now) const;
   Status Save() { return parts_.notes->Put(Note::kKeyring, {}, state_); }
 
   struct Fetched {

@@ -27,6 +27,7 @@ struct SimPlace {
   std::map<std::string, Bytes> files;  // a test may change them, or put back an earlier state
   uint64_t capacity = UINT64_MAX;
   uint64_t fail_one_in = 0;  // a failed write leaves a part, and a failed deletion may have worked
+  bool refuses_deletions = false;
   int64_t max_delay_micros = 20'000;
   uint64_t calls = 0;
   uint64_t calls_that_change = 0;
@@ -88,6 +89,9 @@ class SimStorage final : public Storage {
     ++place_->calls_that_change;
     const Status begun = co_await Reach();
     KVFS_CO_RETURN_IF_ERROR(begun);
+    if (place_->refuses_deletions) {
+      co_return Status::IoError("deleting is forbidden");
+    }
     if (place_->files.erase(path) > 0 && place_->on_deleted) {
       place_->on_deleted();
     }

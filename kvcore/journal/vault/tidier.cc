@@ -4,6 +4,7 @@
 #include <ranges>
 #include <utility>
 
+#include "kvcore/journal/vault/reserve.h"
 #include "kvcore/journal/vault/tree_walk.h"
 #include "kvcore/journal/vault/uploader.h"
 
@@ -26,9 +27,34 @@ bool IsLogTooLong(size_t batches, uint64_t tree_bytes) {
   return batches > std::clamp<uint64_t>(tree_bytes / kTreeBytesPerBatch, 128, 2048);
 }
 
+// Returns those of the files whose live chunks fit in the reserve.
+std::vector<std::string> NearlyDead(std::vector<std::string> paths,
+                                    const std::map<std::string, uint64_t>& live) {
+  const auto live_bytes = [&](const std::string& path) -> uint64_t {
+    return live.contains(path) ? live.at(path) : 0;
+  };
+  std::ranges::stable_sort(paths, {}, live_bytes);
+  std::vector<std::string> chosen;
+  uint64_t copied = 0;
+  for (const std::string& path : paths) {
+    copied += live_bytes(path);
+    if (copied <= kReserveSlackBytes / 4) {
+      chosen.push_back(path);
+    }
+  }
+  return chosen;
+}
+
 }  // namespace
 
 // ---- Retiring ----
+
+bool Tidier::IsFreeing(const Contents& contents) const {
+  const Files& files = archive_->catalog.files();
+  return std::ranges::any_of(contents.batches, [&](const std::string& path) {
+    return files.contains(path) && !DoomedBy(files.at(path).batch(), files).empty();
+  });
+}
 
 // The result only guides the choice: the upload that follows walks the tree again.
 Task<Result<Tidier::LiveBytes>> Tidier::CountLiveBytes() {
@@ -91,16 +117,14 @@ Result<std::vector<std::string>> Tidier::ChooseRetired(const Contents& contents,
   return retired;
 }
 
-Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, bool is_eager,
-                                          pb::Upkeep* upkeep) {
+Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, Urge urge, pb::Upkeep* upkeep) {
+  planned_.clear();
+  const bool is_eager = urge != Urge::kUsual;
   const Files& files = archive_->catalog.files();
   const Journal* const journal = host_->shared.journal;
   KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, StoresRecordsAfter(*journal, contents->records));
   const bool is_needed = contents->chain.empty() || !has_records;
-  const bool is_freeing = std::ranges::any_of(contents->batches, [&](const std::string& path) {
-    return !DoomedBy(files.at(path).batch(), files).empty();
-  });
-  if (!is_needed && is_freeing) {  // another checkpoint would only wait too
+  if (!is_needed && IsFreeing(*contents)) {  // another checkpoint would only wait too
     co_return false;
   }
   const uint64_t tree_bytes = is_needed ? 0 : TreeBytesOf(files.at(contents->chain[0]).batch());
@@ -113,7 +137,10 @@ Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, bool is_eage
   }
   KVFS_CO_ASSIGN_OR_RETURN(LiveBytes live, co_await CountLiveBytes());
   upkeep->set_survey_millis(now);
-  KVFS_CO_ASSIGN_OR_RETURN(const auto retired, ChooseRetired(*contents, live));
+  KVFS_CO_ASSIGN_OR_RETURN(auto retired, ChooseRetired(*contents, live));
+  if (urge == Urge::kFull) {
+    retired = NearlyDead(std::move(retired), live);
+  }
   uint64_t all_live = 0;
   for (const uint64_t bytes : live | std::views::values) {
     all_live += bytes;
@@ -127,13 +154,35 @@ Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, bool is_eage
   // The gain includes the tree that is written anew, and the padding of a few reports.
   const uint64_t least_gain =
       (64U << 10) + (is_eager ? tree_bytes : 3 * tree_bytes + all_live / 16);
-  if (!is_needed && !is_long && !has_unreliable && gain < least_gain) {
+  const bool is_due_anyway = urge != Urge::kFull && (is_needed || is_long || has_unreliable);
+  if (!is_due_anyway && gain < least_gain) {
     co_return false;
   }
   for (const std::string& path : retired) {
-    KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkRetired(path));
+    if (!files.at(path).is_retired()) {
+      planned_.push_back(path);
+      KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkRetired(path));
+    }
   }
   co_return true;
+}
+
+Status Tidier::CancelPlan() {
+  for (const std::string& path : std::exchange(planned_, {})) {
+    KVFS_RETURN_IF_ERROR(archive_->catalog.UnmarkRetired(path));
+  }
+  return Status::Ok();
+}
+
+Task<Status> Tidier::RenewReserve(const Contents* contents, bool may_grow) {
+  if (contents->chain.empty() || IsFreeing(*contents)) {
+    co_return Status::Ok();
+  }
+  uint64_t tree_bytes = 0;  // the tree has grown by no more than the later records
+  for (const std::string& path : contents->chain) {
+    tree_bytes += TreeBytesOf(archive_->catalog.files().at(path).batch());
+  }
+  co_return co_await KeepReserve(archive_, tree_bytes, may_grow);
 }
 
 // ---- Deleting ----
@@ -149,6 +198,34 @@ Result<std::set<env::NodeId>> Tidier::Awaited(const Contents& contents) const {
     }
   }
   return awaited;
+}
+
+// A caching mount uploads nothing while its machine is off or asleep, so the date is no measure.
+// And a machine uploads the chunks that it still needs only with its release.
+Status Tidier::CountWaits(const Contents& contents, bool has_uploaded, pb::Upkeep* upkeep) {
+  const Files& files = archive_->catalog.files();
+  const Frontier applied = host_->shared.journal->extent().applied;
+  KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  const int64_t now = host_->shared.Now();
+  // The clock runs on during a suspend, but a machine that is awake visits every six hours.
+  constexpr int64_t kLongestAwakeGapMicros = kDayMillis / 3 * 1000;
+  const int64_t gap = now - std::exchange(counted_micros_, now).value_or(now);
+  const int64_t passed = gap < kLongestAwakeGapMicros ? gap : 0;
+  const auto before = upkeep->waited_micros();
+  upkeep->clear_waited_micros();
+  for (const std::string& path : contents.batches) {
+    const pb::Batch& batch = files.at(path).batch();
+    if (DoomedBy(batch, files).empty() ||
+        !AwaitedFor(batch, users, files, contents, applied).empty()) {
+      continue;
+    }
+    if (before.contains(batch.id())) {
+      (*upkeep->mutable_waited_micros())[batch.id()] = before.at(batch.id()) + passed;
+    } else if (has_uploaded) {
+      (*upkeep->mutable_waited_micros())[batch.id()] = 0;
+    }
+  }
+  return Status::Ok();
 }
 
 Task<Status> Tidier::DeleteFiles(std::vector<std::string> paths) {
@@ -168,7 +245,7 @@ Task<Status> Tidier::DeleteRetiredBy(std::string checkpoint, const Contents* con
   const Status read = co_await archive_->keyring.Read();
   KVFS_CO_RETURN_IF_ERROR(read);
   KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
-  if (archive_->keyring.has_strangers() ||
+  if (archive_->keyring.FindStranger().has_value() ||
       !AwaitedFor(batch, users, files, *contents, host_->shared.journal->extent().applied)
            .empty()) {
     co_return Status::Ok();
@@ -188,7 +265,7 @@ Task<Status> Tidier::DeleteRetiredBy(std::string checkpoint, const Contents* con
   co_return archive_->catalog.PruneIndex();
 }
 
-Task<Status> Tidier::Delete(const Contents* contents, bool is_eager) {
+Task<Status> Tidier::Delete(const Contents* contents, bool is_eager, const pb::Upkeep* upkeep) {
   const Files& files = archive_->catalog.files();
   const auto is_old = [&](const pb::KnownFile& file) {
     return archive_->NowMillis() - file.seen_millis() >= kDayMillis;
@@ -202,12 +279,10 @@ Task<Status> Tidier::Delete(const Contents* contents, bool is_eager) {
   const Status deleted = co_await DeleteFiles(std::move(torn));
   KVFS_CO_RETURN_IF_ERROR(deleted);
 
-  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
-  const Frontier applied = host_->shared.journal->extent().applied;
   for (const std::string& path : contents->batches | std::views::reverse) {
-    const pb::KnownFile& file = files.at(path);
-    if ((is_eager || is_old(file)) && !DoomedBy(file.batch(), files).empty() &&
-        AwaitedFor(file.batch(), users, files, *contents, applied).empty()) {
+    const auto waited = upkeep->waited_micros().find(files.at(path).batch().id());
+    if (waited != upkeep->waited_micros().end() &&
+        (is_eager || waited->second >= kDayMillis * 1000)) {
       co_return co_await DeleteRetiredBy(path, contents);  // only one: it outdates `contents`
     }
   }

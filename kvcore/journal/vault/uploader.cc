@@ -7,6 +7,7 @@
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/tree_copier.h"
+#include "kvcore/journal/vault/reserve.h"
 #include "kvcore/model/cluster_settings.h"
 
 namespace kvfs::journal::vault {
@@ -39,13 +40,14 @@ Result<bool> StoresRecordsAfter(const Journal& journal, const Frontier& held) {
 }
 
 Uploader::Uploader(const Host* host, Archive* archive, ChunkUpload* chunks,
-                   const Contents* contents, bool is_checkpoint)
+                   const Contents* contents, bool is_checkpoint, bool uses_reserve)
     : host_(host),
       journal_(host->shared.journal),
       archive_(archive),
       chunks_(chunks),
       contents_(contents),
       is_checkpoint_(is_checkpoint),
+      uses_reserve_(uses_reserve),
       writer_(archive, host->shared.self(), host->options.pack_bytes) {}
 
 Task<Result<uint64_t>> Uploader::Run() {
@@ -79,6 +81,12 @@ Task<Status> Uploader::Write() {
   }
   status = co_await writer_.EndLargePack();
   KVFS_CO_RETURN_IF_ERROR(status);
+  if (uses_reserve_) {  // only after the packs of chunks, which would use up its room
+    status = co_await writer_.Drain();
+    KVFS_CO_RETURN_IF_ERROR(status);
+    status = co_await archive_->storage->Delete(kReservePath);
+    KVFS_CO_RETURN_IF_ERROR(status);
+  }
   status = co_await AddRecords();
   KVFS_CO_RETURN_IF_ERROR(status);
   if (is_checkpoint_) {

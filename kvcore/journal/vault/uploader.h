@@ -19,7 +19,7 @@ class Uploader {
  public:
   // `contents` is of the catalog as it is now.
   Uploader(const Host* host, Archive* archive, ChunkUpload* chunks, const Contents* contents,
-           bool is_checkpoint);
+           bool is_checkpoint, bool uses_reserve);
 
   // Returns how many files lack content, both here and in the vault.
   Task<Result<uint64_t>> Run();
@@ -50,6 +50,7 @@ class Uploader {
   ChunkUpload* const chunks_;
   const Contents* const contents_;
   const bool is_checkpoint_;
+  const bool uses_reserve_;
   BatchWriter writer_;
   ChunkUpload::Findings findings_;
   Snapshot snapshot_;

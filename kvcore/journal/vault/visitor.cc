@@ -116,6 +116,8 @@ Task<Result<bool>> Visitor::ExchangeKeys(Depth depth) {
   if (depth >= Depth::kList) {
     status = co_await keyring.Verify();
     KVFS_CO_RETURN_IF_ERROR(status);
+    status = co_await keyring.DeleteTorn(kDayMillis);
+    KVFS_CO_RETURN_IF_ERROR(status);
   }
   KVFS_CO_ASSIGN_OR_RETURN(const uint64_t restored, co_await keyring.Restore());
   restored_files_ += restored;
@@ -185,18 +187,55 @@ Result<bool> Visitor::LeavesUploadToPeer() {
   return shared.Now() - *deferring_since_ < kMaxDeferralMicros;
 }
 
+Task<Status> Visitor::Upload(bool is_checkpoint, bool uses_reserve) {
+  Uploader uploader(host_, &archive_, &chunks_, &contents_, is_checkpoint, uses_reserve);
+  const Result<uint64_t> incomplete_files = co_await uploader.Run();
+  if (incomplete_files.ok()) {
+    incomplete_files_ = *incomplete_files;
+  } else if (incomplete_files.status().code() == Code::kNoSpace) {
+    // Or each later upload would have to copy the live chunks of those files.
+    KVFS_CO_RETURN_IF_ERROR(tidier_.CancelPlan());
+  }
+  co_return incomplete_files.status();
+}
+
+Task<Status> Visitor::UploadToFullVault(Status no_space) {
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_checkpoint,
+                           co_await tidier_.PlanCheckpoint(&contents_, Urge::kFull, &upkeep_));
+  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> awaited, tidier_.Awaited(contents_));
+  if (!is_checkpoint && !awaited.contains(host_->shared.self())) {
+    co_return no_space;
+  }
+  co_return co_await Upload(is_checkpoint, /*uses_reserve=*/true);
+}
+
 Task<Status> Visitor::Write(Depth depth) {
   const bool is_eager = depth == Depth::kTidy;
+  const Urge urge = is_eager ? Urge::kEager : Urge::kUsual;
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_checkpoint,
-                           co_await tidier_.PlanCheckpoint(&contents_, is_eager, &upkeep_));
-  Uploader uploader(host_, &archive_, &chunks_, &contents_, is_checkpoint);
-  KVFS_CO_ASSIGN_OR_RETURN(incomplete_files_, co_await uploader.Run());
-  if (depth <
-      Depth::kList) {  // the files that replace the retired ones must have been seen just now
-    co_return Status::Ok();
+                           co_await tidier_.PlanCheckpoint(&contents_, urge, &upkeep_));
+  Status uploaded = co_await Upload(is_checkpoint, /*uses_reserve=*/false);
+  if (uploaded.code() == Code::kNoSpace) {
+    uploaded = co_await UploadToFullVault(uploaded);
+  }
+  if (!uploaded.ok() && uploaded.code() != Code::kNoSpace) {  // a full vault is still tidied
+    co_return uploaded;
+  }
+  if (archive_.catalog.has_losses()) {  // a retired file may now have the only copy of a chunk
+    upkeep_.clear_waited_micros();
   }
   contents_ = Summarize(archive_.catalog.files());
-  co_return co_await tidier_.Delete(&contents_, is_eager);
+  KVFS_CO_RETURN_IF_ERROR(tidier_.CountWaits(contents_, uploaded.ok(), &upkeep_));
+  if (depth < Depth::kList) {  // the replacements of retired files must have been seen just now
+    co_return uploaded;
+  }
+  Status tidied = co_await tidier_.Delete(&contents_, is_eager, &upkeep_);
+  if (tidied.ok()) {
+    contents_ = Summarize(archive_.catalog.files());
+    tidied = co_await tidier_.RenewReserve(&contents_, /*may_grow=*/uploaded.ok());
+  }
+  env::KeepWorst(&uploaded, tidied);
+  co_return uploaded;
 }
 
 Task<Status> Visitor::Visit(Depth depth) {
@@ -205,6 +244,12 @@ Task<Status> Visitor::Visit(Depth depth) {
   if (status.ok() && depth == Depth::kTidy) {
     KVFS_CO_RETURN_IF_ERROR(UpdateView());
     status = co_await Write(depth);
+  }
+  // A machine that removes this one's inviter can send no notice if it has never heard of this one.
+  if (const auto stranger = archive_.keyring.FindStranger(); status.ok() && stranger.has_value()) {
+    status = Status::Conflict(*stranger +
+                              " is from a machine that does not know this one, so a recovery may "
+                              "ignore this one's changes; run `kvfs sync` on another machine");
   }
   const uint64_t setbacks = archive_.catalog.setbacks();
   env::KeepWorst(&status, MarkDamaged());
@@ -215,6 +260,7 @@ Task<Status> Visitor::Visit(Depth depth) {
   if (const uint64_t lost = archive_.catalog.TakeLosses() + std::exchange(restored_files_, 0)) {
     upkeep_.set_lost_files(upkeep_.lost_files() + lost);
     upkeep_.set_lost_millis(archive_.NowMillis());
+    upkeep_.clear_waited_micros();  // what was uploaded again needs its day too
   }
   if (status.ok()) {
     upkeep_.set_visit_millis(archive_.NowMillis());

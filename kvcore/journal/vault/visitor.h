@@ -62,6 +62,9 @@ class Visitor {
   Task<Result<bool>> ExchangeKeys(Depth depth);
   Task<Status> Exchange(Depth depth);
   Task<Status> Write(Depth depth);
+  Task<Status> Upload(bool is_checkpoint, bool uses_reserve);
+  // Tries again with the reserve, if that leads to freeing. Else it returns `no_space`.
+  Task<Status> UploadToFullVault(Status no_space);
   Status MarkDamaged();
   Result<bool> LeavesUploadToPeer();
   Status UpdateView();

@@ -2,6 +2,7 @@
 #include "fs/model/keys.h"
 #include "kvcore/journal/vault/phrase.h"
 #include "kvcore/journal/vault/recovery.h"
+#include "kvcore/journal/vault/reserve.h"
 #include "kvcore/journal/vault/sim_storage_test_support.h"
 #include "kvcore/journal/vault/vaults.h"
 #include "kvcore/model/pk_items.h"
@@ -104,6 +105,7 @@ class Vault : protected WithPlace, public FiveMachines {
     journal::Frontier records;
     uint64_t unreadable_files = 0;
     fs::derive::Items tree;
+    uint64_t calls = 0;  // of the storage
   };
 
   // Returns what all machines with the same records agree on. That excludes the versions of items,
@@ -127,6 +129,7 @@ class Vault : protected WithPlace, public FiveMachines {
   // Works on the vault as it is at this moment, as if all machines had just been lost.
   Recovered Recover(const std::string& distrusted = "") { return RecoverFrom(place, distrusted); }
   Recovered RecoverFrom(vault::SimPlace copy, const std::string& distrusted = "") {
+    copy.calls = 0;
     copy.calls_that_change = 0;
     copy.fail_one_in = 0;
     copy.max_delay_micros = 1;
@@ -144,7 +147,11 @@ class Vault : protected WithPlace, public FiveMachines {
     const auto verdict =
         state.ok() ? nodes_.Run((*recovery)->ReadContent([](uint64_t) {})) : state.status();
     EXPECT_EQ(copy.calls_that_change, 0U);
-    return verdict.ok() ? Recovered{{}, state->records, verdict->unreadable_files, TreeIn(&store)}
+    return verdict.ok() ? Recovered{{},
+                                    state->records,
+                                    verdict->unreadable_files,
+                                    TreeIn(&store),
+                                    copy.calls}
                         : Recovered{verdict.status(), {}};
   }
   static void ExpectHolds(const Recovered& recovered, const journal::Frontier& confirmed) {
@@ -288,6 +295,92 @@ TEST_F(Vault, GoesOnByItselfOnceThereIsRoom) {
   EXPECT_EQ(StatusOf(kA).behind_changes(), 0U);
 }
 
+TEST_F(Vault, FreesItselfWhenItIsFull) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  place.capacity = place.size();
+  Remove(kA, "large");
+  SyncAll(Depth::kList, 1);
+  ExpectRecovery();
+  Sleep(2 * kDay);
+  EXPECT_LT(place.size(), 1'000'000U);
+  SyncAll();
+  ExpectRecovery();
+}
+
+TEST_F(Vault, SaysThatThePartOfAFailedWriteStays) {
+  place.capacity = place.size() + 100'000;
+  place.refuses_deletions = true;
+  Write(kA, "large", RandomBytes(700'000));
+  EXPECT_THAT(Sync(kA), ::testing::AllOf(HasSubstr("full"), HasSubstr("deleting is forbidden")));
+}
+
+// A caching mount needs its machine to run, in order to upload what replaces the retired files.
+TEST_F(Vault, FreesOnlyAfterRunningForADaySinceTheLastRelease) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  SwitchOff(kC);
+  Remove(kA, "large");
+  EXPECT_EQ(Sync(kA, Depth::kTidy), "");
+  Sleep(kDay + kHour);
+  Boot(kC);
+  SyncAll();
+  EXPECT_GT(place.size(), 2'000'000U);
+
+  for (const size_t machine : {kA, kB, kC}) {
+    SwitchOff(machine);
+  }
+  Sleep(2 * kDay);
+  for (const size_t machine : {kA, kB, kC}) {
+    Boot(machine);
+  }
+  SyncAll();
+  EXPECT_GT(place.size(), 2'000'000U);
+  Sleep(2 * kDay);
+  EXPECT_LT(place.size(), 1'000'000U);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, DeletesATornKeysFileAfterADay) {
+  const std::string torn = vault::PathOf(vault::kKeysDirectory, "the whole file");
+  place.files[torn] = "the who";
+  SyncAll();
+  EXPECT_TRUE(place.files.contains(torn));
+  Sleep(kDay + kHour);
+  SyncAll();
+  EXPECT_FALSE(place.files.contains(torn));
+}
+
+TEST_F(Vault, FreesWhatARemovedMachineHasWrittenLater) {
+  LockOut(kA, kC);
+  EXPECT_EQ(Sync(kA), "");
+  EXPECT_EQ(Sync(kB), "");
+  const journal::Frontier before = confirmed_;
+  Write(kC, "after", RandomBytes(2'000'000));
+  SyncCDespiteItsNotices();
+  SwitchOff(kC);
+  ASSERT_GT(place.size(), 2'000'000U);
+  for (const size_t machine : {kA, kB, kA, kB}) {
+    EXPECT_EQ(Sync(machine, Depth::kTidy), "");
+  }
+  EXPECT_LT(place.size(), 400'000U);
+  ExpectHolds(Recover(), before);
+}
+
+TEST_F(Vault, RecoveryFetchesEachLogFileOnce) {
+  constexpr uint64_t kBatches = 40;
+  const uint64_t before = Recover().calls;
+  const size_t files_before = place.files.size();
+  nodes_.node(kB)->SetPaused(true);
+  nodes_.node(kC)->SetPaused(true);
+  for (uint64_t i = 0; i < kBatches; ++i) {
+    Write(kA, "note", std::to_string(i));
+    EXPECT_EQ(Sync(kA), "");
+  }
+  // One call for the trailer, and one for the messages.
+  EXPECT_LE(Recover().calls - before, 2 * (place.files.size() - files_before) + 4);
+}
+
 TEST_F(Vault, IsNotWrittenWhileItsDiskIsMissingOrSyncIsPaused) {
   const auto disk = std::exchange(place.files, {});
   Write(kA, "note", "hello");
@@ -378,6 +471,35 @@ TEST_F(Vault, WarnsAMachineWhoseInviterWasRemovedMeanwhile) {
   Write(kD, "note", "hello");
   EXPECT_EQ(Sync(kD), "");
   ExpectRecovery();
+}
+
+TEST_F(Vault, WarnsAMachineThatTheRemoverOfItsInviterHasNotSeen) {
+  SwitchOff(kC);
+  nodes_.node(kB)->SetPaused(true);
+  LockOut(kB, kA);
+  DropAlso([](const env::Message& message) {
+    return (message.from == kB + 1) != (message.to == kB + 1);
+  });
+  const auto before_invitation = place.files;
+  Invite(kA, kD);
+  ASSERT_TRUE(Shows(kD, "first", Chunks("ab")));
+  EXPECT_EQ(Sync(kA), "");
+  CutAllLinks();
+  nodes_.node(kA)->SetPaused(true);
+  // A and B write their keys at the same moment, so neither has seen the other's.
+  auto by_inviter = std::exchange(place.files, before_invitation);
+  nodes_.node(kB)->SetPaused(false);
+  EXPECT_EQ(Sync(kB), "");
+  nodes_.node(kB)->SetPaused(true);
+  place.files.merge(by_inviter);
+
+  ASSERT_TRUE(nodes_.Run(VaultsOf(kD)->Add("v", "")).ok());
+  Write(kD, "note", "hello");
+  EXPECT_THAT(Sync(kD), HasSubstr("a recovery may ignore"));
+  EXPECT_FALSE(CoversAll(Recover().records, RecordsOn(kD)));
+  nodes_.node(kB)->SetPaused(false);
+  EXPECT_EQ(Sync(kB), "");
+  EXPECT_THAT(Sync(kD), HasSubstr("not safe in the vault"));
 }
 
 TEST_F(Vault, StopsAWriterWhoseInviterWasRemovedUntilThatIsUndone) {
@@ -486,6 +608,8 @@ TEST_F(Vault, StaysNearTheSizeOfTheLiveData) {
     }
     Sleep(kDay);
   }
+  RecordProperty("vault_bytes", std::to_string(place.size()));
+  RecordProperty("live_bytes", std::to_string(kDocuments * kDocumentBytes + 200'000));
   EXPECT_LT(place.size(), (kDocuments * kDocumentBytes + 200'000) * 3 / 2 + 1'000'000);
   ExpectRecovery();
 }
@@ -562,6 +686,7 @@ TEST_P(VaultModel, RecoveryHasEveryConfirmedChangeAfterEachStep) {
   SyncAll();
   Sleep(kDay + kHour);  // for the files that a failure has torn
   SyncAll(Depth::kTidy, 3);
+  place.files.erase(vault::kReservePath);  // it keeps the size of the longest log
   EXPECT_LT(place.size(), 200'000U);
   ExpectRecovery();
 }
