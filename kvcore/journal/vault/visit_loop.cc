@@ -184,7 +184,9 @@ admin::VaultStatus VisitLoop::Describe() const {
   }
   Visitor::View view = visitor_->view();
   view.status.MergeFrom(visits);
-  view.status.set_behind_changes(Distance(shared_.journal->extent().applied, view.records));
+  const uint64_t unsealed = shared_.journal->has_unsealed() ? 1 : 0;  // before it can be sealed
+  view.status.set_behind_changes(unsealed +
+                                 Distance(shared_.journal->extent().applied, view.records));
   view.status.set_transferred_bytes(visitor_->archive()->storage->transferred_bytes());
   return std::move(view.status);
 }
