@@ -601,7 +601,10 @@ Replicator::Summary Replicator::Summarize() const {
                   .unmerged = unsealed + Distance(extent.applied, progress_.Own(Stage::kMerged)),
                   .peers = lag_.Measure(),
                   .conversion = converter_.progress()};
-  for (PeerLag& peer : summary.peers) {  // the base counts as one change
+  for (PeerLag& peer : summary.peers) {  // the burst and the base count as one change each
+    if (peer.behind.changes == 0 && unsealed > 0) {  // so `kvfs sync` knows it for a later change
+      peer.behind.since_millis = parts_.clock->WallNanos() / 1'000'000;
+    }
     peer.behind.changes += unsealed + (base_.IsSharedWith(peer.node) ? 0 : 1);
   }
   return summary;

@@ -19,7 +19,7 @@ Task<ops::AdminResponse> JournalAdmin::Handle(ops::AdminRequest request) {
     if (!committed.ok()) {
       co_return ops::ErrorResponse(FromErrno(committed).Annotate("cannot write buffered data"));
     }
-    const Status synced = co_await node_->journal()->Sync();
+    const Status synced = co_await node_->journal()->Flush();
     if (!synced.ok()) {
       co_return ops::ErrorResponse(synced);
     }
