@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import subprocess
+import threading
 import time
 from pathlib import Path
 from typing import Callable, Container, Iterator, Sequence
@@ -99,6 +100,25 @@ class JoinedMachines:
     def remount(self, machine: int, *words: str) -> None:
         self.run(machine, "kvfs", "mount", "--replace", "--data", self.data(machine), self.path(machine),
                  *words)
+
+    def kill_in_burst(self, machine: int) -> dict[str, bytes]:
+        """Kills the daemon while a program writes without a pause. Returns the files that it has closed."""
+        closed: dict[str, bytes] = {}
+
+        def write() -> None:
+            with contextlib.suppress(OSError):
+                while True:
+                    name, content = f"burst{len(closed)}", os.urandom(100)
+                    self.path(machine, name).write_bytes(content)
+                    closed[name] = content
+
+        writer = threading.Thread(target=write, daemon=True)
+        writer.start()
+        harness.wait_for("some files", lambda: len(closed) >= 20)
+        harness.wait_for("the daemon to end", lambda: not harness.kill_all(str(self.data(machine))))
+        writer.join()
+        harness.run(["umount", "--lazy", self.path(machine)], check=False)
+        return closed
 
     def conflicts(self, machine: int, directory: str = "") -> list[dict]:
         return json.loads(self.shell(machine, directory, "kvfs-admin conflicts list . --json"))["conflicts"]

@@ -64,6 +64,12 @@ class Joined(unittest.TestCase):
                              {store != data})
             blob.write_bytes(intact)
 
+    def test_files_of_an_unsealed_burst(self):
+        machines = self.start(2)
+        closed = machines.kill_in_burst(2)
+        self.assertEqual(offline("export", machines.data(2), self.out)["problems"], [])
+        self.assertEqual({name: (self.out / name).read_bytes() for name in closed}, closed)
+
     def test_shared_file_that_a_local_one_hides(self):
         machines = self.start(2)
         machines.separate()

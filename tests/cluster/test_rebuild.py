@@ -108,7 +108,9 @@ class Rebuild(unittest.TestCase):
     def test_unreadable_change_costs_only_itself(self):
         self.start(2)
         self.machines.separate()
-        self.on(2, "for i in $(seq 200); do head -c 3000 /dev/urandom > unsent$i; done")
+        self.on(2, """for i in $(seq 200); do
+            if [ $i -ge 96 -a $i -le 105 ]; then sleep .1; fi  # a burst is one change
+            head -c 3000 /dev/urandom > unsent$i; done""")
         marker = self.machines.path(2, "unsent100").read_bytes()[1000:1032]
         self.machines.remount(2)
         self.kvfs("umount")
@@ -171,10 +173,10 @@ class Rebuild(unittest.TestCase):
         expected = self.tree(2)
         self.machines.separate()
         self.on(2, """
-            fill() { head -c 2000 /dev/urandom > $1; }
+            fill() { sleep .1; head -c 2000 /dev/urandom > $1; }  # a burst is one change
             : > empty; fill d/new; fill kept1; fill d/3; fill kept2
             fill temporary; chmod 600 temporary; mv temporary large
-            head -c 1M /dev/urandom > kept3; fill last""")
+            sleep .1; head -c 1M /dev/urandom > kept3; fill last""")
         lost = ("d/new", "d/3", "large", "last")
         expected.update({path: entry for path, entry in self.tree(2).items()
                          if path.startswith((b"kept", b"empty"))})
@@ -183,6 +185,25 @@ class Rebuild(unittest.TestCase):
         self.assertIn("could not keep", output)
         self.assertCountEqual(re.findall("^lost: (.*)", output, re.MULTILINE), lost)
         eventually(lambda: self.assertEqual([self.tree(1), self.tree(2)], [expected] * 2))
+
+    def test_unsealed_burst_is_kept(self):
+        self.start(2)
+        marker = self.marker("large")
+        self.machines.separate()
+        closed = self.machines.kill_in_burst(2)
+        self.flip("*.blob", marker)
+        self.assertNotRegex(self.rebuild(), "could not keep|lost:|may lack")
+        self.assertEqual({name: self.machines.path(1, name).read_bytes() for name in closed}, closed)
+
+    def test_unsealed_burst_without_its_tree_is_named(self):
+        self.start(2)
+        self.machines.separate()
+        closed = self.machines.kill_in_burst(2)
+        for manifest in self.data.glob("MANIFEST-*"):
+            manifest.write_bytes(bytes(manifest.stat().st_size))
+        lost = set(re.findall("^lost: (.*)", self.rebuild(), re.MULTILINE))
+        kept = {name: content for name, content in closed.items() if name not in lost}
+        self.assertEqual({name: self.machines.path(1, name).read_bytes() for name in kept}, kept)
 
     def test_append_that_is_damaged_in_the_log_is_named(self):
         self.start(2)

@@ -28,6 +28,9 @@ void RescuedPaths::AddRecord(const journal::pb::Record& record) {
       if (fact.has_place() && !change.only_removes()) {
         AddPlace({.ino = inode.ino(), .home = inode.home()}, fact.place().parent(),
                  fact.place().name());
+        if (links_.contains(inode.ino())) {
+          orders_[inode.ino()] = record.order();
+        }
       }
     }
   }
@@ -40,15 +43,32 @@ void RescuedPaths::AddItem(ByteView key, ByteView value) {
     return;
   }
   const Result<versioning::VersionedValue> item = versioning::Decode(value);
+  if (item.ok() && !item->siblings.empty()) {
+    AddInode(*inode, item->siblings.front().value);
+  }
+}
+
+void RescuedPaths::AddCommit(const journal::pb::Record& commit) {
+  for (const journal::pb::KeyChange& key : commit.keys()) {
+    for (const journal::pb::ItemChange& item : key.items()) {
+      const std::optional<fs::InodeRef> inode = InodeOfItem(key.pk(), item.ck());
+      if (inode.has_value() && item.ck() == fs::keys::Record(*inode) && !item.erase() &&
+          orders_[inode->ino] < commit.order()) {
+        AddInode(*inode, item.value());
+      }
+    }
+  }
+}
+
+void RescuedPaths::AddInode(fs::InodeRef inode, const Bytes& value) {
   fs::pb::Inode record;
-  if (!item.ok() || item->siblings.empty() ||
-      !record.ParseFromString(item->siblings.front().value)) {
+  if (!record.ParseFromString(value)) {
     return;
   }
-  if (record.nlink() == 0 && inode->ino != inode->home) {
-    links_.erase(inode->ino);
+  if (record.nlink() == 0 && inode.ino != inode.home) {
+    links_.erase(inode.ino);
   } else if (record.has_sole_link()) {
-    AddPlace(*inode, record.sole_link().parent(), record.sole_link().name());
+    AddPlace(inode, record.sole_link().parent(), record.sole_link().name());
   }
 }
 

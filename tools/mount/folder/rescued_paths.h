@@ -18,6 +18,8 @@ class RescuedPaths {
   explicit RescuedPaths(std::set<fs::Ino> wanted) : wanted_(std::move(wanted)) {}
 
   void AddRecord(const journal::pb::Record& record);
+  // Takes a commit of a burst. It does not outweigh a later record.
+  void AddCommit(const journal::pb::Record& commit);
   // Ignores all keys but the inodes of the tree.
   void AddItem(ByteView key, ByteView value);
 
@@ -31,10 +33,12 @@ class RescuedPaths {
     Bytes name;
   };
 
+  void AddInode(fs::InodeRef inode, const Bytes& value);
   void AddPlace(fs::InodeRef inode, fs::Ino parent, const Bytes& name);
 
   const std::set<fs::Ino> wanted_;
   std::map<fs::Ino, Link> links_;
+  std::map<fs::Ino, uint64_t> orders_;  // of the latest record that has given a place
 };
 
 }  // namespace kvfs::tools

@@ -1,5 +1,6 @@
 #include "tools/mount/folder/store_rescue.h"
 
+#include "fs/tree/facts.pb.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/journal/log/keys.h"
@@ -10,6 +11,7 @@
 #include "kvcore/node/store/engine_local_store.h"
 #include "kvcore/proto/vault.pb.h"
 #include "tools/common/os/durable_files.h"
+#include "tools/mount/folder/burst_rescue.h"
 #include "tools/mount/folder/damaged_engine.h"
 #include "tools/mount/folder/damaged_log.h"
 #include "tools/mount/folder/rescued_paths.h"
@@ -39,6 +41,20 @@ std::optional<journal::pb::Record> UsableRecord(ByteView key, ByteView value) {
   return std::move(*record);
 }
 
+void AddSavedFiles(const journal::pb::Record& record, std::set<fs::Ino>* files) {
+  fs::pb::FactChanges facts;
+  if (!facts.ParseFromString(record.facts())) {
+    return;
+  }
+  for (const fs::pb::FactChanges::OfInode& inode : facts.inodes()) {
+    for (const fs::pb::FactChange& change : inode.changes()) {
+      if (change.fact().kind() == fs::pb::Fact::CONTENT && !change.only_removes()) {
+        files->insert(inode.ino());
+      }
+    }
+  }
+}
+
 // The new store.
 class StoreRescue {
  public:
@@ -52,6 +68,10 @@ class StoreRescue {
 
   Result<bool> HasChunk(const replication::ChunkId& id) {
     return store_.Contains(replication::ChunkDataKey(id));
+  }
+
+  Result<bool> HasRecord(const journal::pb::Record& record) {
+    return store_.Contains(journal::RescuedKey(record));
   }
 
   // Visits the records that were put under their journal::RescuedKey(), in that order.
@@ -130,6 +150,7 @@ class SharedRescue {
   Result<UnsentLoss> Run() {
     KVFS_RETURN_IF_ERROR(Copy());
     KVFS_RETURN_IF_ERROR(TakeListedVaults());
+    KVFS_RETURN_IF_ERROR(TakeBurst());
     KVFS_RETURN_IF_ERROR(to_.ForEachRecord(std::bind_front(&UnsentAudit::AddRecord, &audit_)));
     const UnsentAudit::Findings findings = audit_.Finish();
     KVFS_ASSIGN_OR_RETURN(UnsentLoss loss, Describe(findings));
@@ -152,6 +173,7 @@ class SharedRescue {
     KVFS_ASSIGN_OR_RETURN(const std::string obstacle,
                           ForEachReadableKey(options_, env_, from_, take_key));
     const auto on_gap = [this](const LogGap& gap) {
+      has_gap_ = true;
       audit_.AddGap(gap);
       return Status::Ok();
     };
@@ -169,6 +191,22 @@ class SharedRescue {
       }
       return to_.TakeLooseChunk(key, value, is_elsewhere_);
     });
+  }
+
+  // A burst that cannot be sealed is left to the audit, which reports it as lost.
+  Status TakeBurst() {
+    const std::optional<journal::Dot> unsealed = audit_.FindUnsealed();
+    // The engine would show only a part of the burst, and a peer may have the seal of all of it.
+    if (!unsealed.has_value() || has_gap_ || has_unreplayed_writes_) {
+      return Status::Ok();
+    }
+    const Result<journal::pb::Record> seal = SealDamagedBurst(options_, env_, from_);
+    if (!seal.ok() || journal::DotOf(*seal) != *unsealed) {
+      return Status::Ok();
+    }
+    KVFS_ASSIGN_OR_RETURN(const bool is_readable, to_.HasRecord(*seal));
+    return is_readable ? Status::Ok()
+                       : to_.Put(journal::RescuedKey(*seal), seal->SerializeAsString());
   }
 
   Status TakePins(ByteView key, ByteView value) {
@@ -216,6 +254,7 @@ class SharedRescue {
       audit_.AddLoggedRecord(*record);
     }
     if (is_replayed) {
+      audit_.AddKey(write.key, write.value);  // a later burst may have reused the key of a commit
       return Status::Ok();
     }
     KVFS_RETURN_IF_ERROR(TakePins(write.key, write.value));
@@ -230,6 +269,12 @@ class SharedRescue {
                     .lost = {},
                     .doubtful = {}};
     std::set<fs::Ino> lost = findings.unfilled;
+    // A seal holds other files too, and they go with it.
+    KVFS_RETURN_IF_ERROR(to_.ForEachRecord([&](const journal::pb::Record& record) {
+      if (findings.withdrawn.contains(journal::RescuedKey(record))) {
+        AddSavedFiles(record, &lost);
+      }
+    }));
     for (const auto& [id, file] : findings.new_chunks) {
       KVFS_ASSIGN_OR_RETURN(const bool is_here, to_.HasChunk(id));
       if (!is_here && !lost.contains(file) && !is_elsewhere_(id)) {
@@ -243,6 +288,9 @@ class SharedRescue {
     }
     RescuedPaths paths(files);
     KVFS_RETURN_IF_ERROR(ReadPaths(&paths));
+    for (const journal::pb::Record& commit : findings.lost_commits) {
+      paths.AddCommit(commit);
+    }
     for (const fs::Ino file : files) {
       if (const std::optional<std::string> path = paths.PathOf(file); path.has_value()) {
         (lost.contains(file) ? loss.lost : loss.doubtful).insert(*path);
@@ -277,6 +325,7 @@ class SharedRescue {
   const Bytes vaults_prefix_ = journal::vault::AttachmentKey({});
   UnsentAudit audit_;
   bool has_unreplayed_writes_ = false;
+  bool has_gap_ = false;
 };
 
 // Applies the items that follow damage in the logs.

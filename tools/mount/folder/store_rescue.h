@@ -26,9 +26,9 @@ struct UnsentLoss {
   std::set<std::string> doubtful;  // other paths that a lost change may have concerned
 };
 
-// Copies what a synced folder's other machines may lack: the chunks, the journal's records and a
-// thin machine's pins. Chunks and records never change, so it does no harm if the damage uncovers
-// some that were deleted.
+// Copies what a synced folder's other machines may lack: the chunks, the journal's records, its
+// unsealed commits as one more record, and a thin machine's pins. Chunks and records never change,
+// so it does no harm if the damage uncovers some that were deleted.
 Result<UnsentLoss> RescueStore(const engine::Options& options, env::Env env,
                                const std::string& from, const std::string& to,
                                const IsChunkElsewhere& is_elsewhere);

@@ -1,7 +1,10 @@
 #include "tools/mount/folder/unsent_audit.h"
 
 #include <algorithm>
+#include <ranges>
 
+#include "fs/model/keys.h"
+#include "fs/model/records.pb.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/rescued_records.h"
 #include "kvcore/versioning/hybrid_clock.h"
@@ -26,8 +29,34 @@ void UnsentAudit::AddKey(ByteView key, ByteView value) {
       Raise(&elsewhere_, *actor, numbers->second);
     } else {
       heads_[*actor] = std::max(heads_[*actor], numbers->first);
+      head_order_ = std::max(head_order_, numbers->second);
+    }
+  } else if (is_in(Table::kUnsealed)) {
+    AddCommit(key, value);
+  }
+}
+
+void UnsentAudit::AddCommit(ByteView key, ByteView value) {
+  Result<journal::pb::Record> commit = journal::ParseRecord(value);
+  if (commit.ok()) {
+    const journal::Dot seal = journal::DotOf(*commit);
+    bursts_[seal][Bytes(key)] = std::move(*commit);
+  }
+}
+
+// Any record seals the burst first. After a restart another actor does that, so the order tells.
+std::optional<journal::Dot> UnsentAudit::FindUnsealed() const {
+  std::optional<journal::Dot> latest;
+  uint64_t order = head_order_;
+  for (const auto& [seal, commits] : bursts_) {
+    const journal::pb::Record& last = commits.rbegin()->second;
+    if (last.order() > order) {
+      order = last.order();
+      latest = seal;
     }
   }
+  const bool is_sent = latest.has_value() && CountOf(elsewhere_, latest->epoch) >= latest->counter;
+  return is_sent ? std::nullopt : latest;
 }
 
 void UnsentAudit::AddLoggedRecord(const journal::pb::Record& record) {
@@ -44,7 +73,7 @@ void UnsentAudit::AddRecord(const journal::pb::Record& record) {
   Actor& actor = actors_[record.actor()];
   const uint64_t known = std::max(actor.last, CountOf(elsewhere_, record.actor()));
   if (record.counter() > known + 1) {
-    AddLoss(actor, record.counter() - known - 1);
+    AddLoss(record.actor(), known, record.counter() - known - 1);
   }
   actor.last = record.counter();
   actor.millis = versioning::MillisOf(record.time());
@@ -91,7 +120,8 @@ void UnsentAudit::FollowFile(const fs::pb::FactChanges::OfInode& file, const Byt
   }
 }
 
-void UnsentAudit::AddLoss(const Actor& actor, uint64_t count) {
+void UnsentAudit::AddLoss(uint64_t id, uint64_t after, uint64_t count) {
+  const Actor& actor = actors_[id];
   if (findings_.lost_changes == 0) {
     findings_.lost_after_millis = actor.millis;
   }
@@ -104,20 +134,55 @@ void UnsentAudit::AddLoss(const Actor& actor, uint64_t count) {
   for (const fs::InodeRef file : mentioned_) {
     findings_.mentioned.insert(file.ino);
   }
+  const std::ranges::subrange bursts(bursts_.upper_bound({id, after}),
+                                     bursts_.upper_bound({id, after + count}));
+  for (const auto& [seal, commits] : bursts) {
+    for (const auto& [key, commit] : commits) {
+      AddLostCommit(commit);
+    }
+  }
+}
+
+void UnsentAudit::AddLostCommit(const journal::pb::Record& commit) {
+  findings_.lost_commits.push_back(commit);
+  for (const journal::pb::KeyChange& key : commit.keys()) {
+    for (const journal::pb::ItemChange& item : key.items()) {
+      const std::optional<fs::InodeRef> file = InodeOfItem(key.pk(), item.ck());
+      if (!file.has_value() || file->ino == file->home || item.erase()) {
+        continue;
+      }
+      findings_.mentioned.insert(file->ino);
+      // If it creates or truncates the file, the commit with the bytes may be the unreadable one.
+      fs::pb::Inode record;
+      const bool is_saved =
+          item.ck() == fs::keys::Inline(file->ino) ||
+          (record.ParseFromString(item.value()) && record.size() == 0 && record.nlink() > 0);
+      if (is_saved) {
+        empty_[file->ino].is_unfilled = true;
+      }
+    }
+  }
 }
 
 UnsentAudit::Findings UnsentAudit::Finish() {
+  // Its record is lost like any other, unless the caller has made it.
+  const std::optional<journal::Dot> unsealed = FindUnsealed();
+  if (unsealed.has_value()) {
+    heads_[unsealed->epoch] = std::max(heads_[unsealed->epoch], unsealed->counter);
+  }
   for (const auto& [id, head] : heads_) {
     const uint64_t known = std::max(actors_[id].last, CountOf(elsewhere_, id));
     if (head > known) {
-      AddLoss(actors_[id], head - known);
+      AddLoss(id, known, head - known);
     }
   }
   // A record is lost together with its actor's head, so the numbers do not show a gap at the end.
   const journal::Dot last = last_logged_.value_or(journal::Dot());
   if (batches_lost_at_end_ > 0 && CountOf(elsewhere_, last.epoch) <= last.counter) {
-    AddLoss(actors_[last.epoch], batches_lost_at_end_);
-    findings_.lost_changes -= batches_lost_at_end_;
+    if (!unsealed.has_value()) {  // else the gap is part of that burst, or follows it
+      AddLoss(last.epoch, last.counter, batches_lost_at_end_);
+      findings_.lost_changes -= batches_lost_at_end_;
+    }
     findings_.is_end_lost = true;
   }
   // The later records go too: they rename the file over its earlier version, or discard that.

@@ -26,12 +26,16 @@ class UnsentAudit {
     std::set<Bytes> withdrawn;      // the journal::RescuedKey() of each record to leave out
     // The chunks that the unsent records have added and not dropped, with their files.
     std::set<std::pair<replication::ChunkId, fs::Ino>> new_chunks;
+    std::vector<journal::pb::Record> lost_commits;  // the readable ones of the lost bursts
   };
 
   // First these three, with all that is readable. The last two need the order of the logs.
   void AddKey(ByteView key, ByteView value);
   void AddLoggedRecord(const journal::pb::Record& record);
   void AddGap(const LogGap& gap);
+
+  // Returns the dot of the burst that no seal is known to have followed.
+  std::optional<journal::Dot> FindUnsealed() const;
 
   // Then this, in the order of journal::RescuedKey().
   void AddRecord(const journal::pb::Record& record);
@@ -50,11 +54,17 @@ class UnsentAudit {
     bool is_unfilled = false;
   };
 
-  void AddLoss(const Actor& actor, uint64_t count);
+  void AddCommit(ByteView key, ByteView value);
+  // The `count` records of an actor that follow its record `after` are lost.
+  void AddLoss(uint64_t id, uint64_t after, uint64_t count);
+  void AddLostCommit(const journal::pb::Record& commit);
   void FollowFile(const fs::pb::FactChanges::OfInode& file, const Bytes& record_key);
 
   journal::Frontier elsewhere_;  // the records that another machine has
   journal::Counts heads_;        // those that this one had
+  uint64_t head_order_ = 0;      // the Lamport time of the latest of those
+  // The commits of bursts, also of sealed ones: by the dot of their seal, and by their key.
+  std::map<journal::Dot, std::map<Bytes, journal::pb::Record>> bursts_;
   std::optional<journal::Dot> last_logged_;
   uint64_t batches_lost_at_end_ = 0;  // after that record
   std::vector<fs::InodeRef> mentioned_;
