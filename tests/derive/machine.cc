@@ -1,7 +1,12 @@
 #include "tests/derive/machine.h"
 
+#include <ranges>
+#include <set>
+#include <utility>
+
 #include "kvcore/base/coding.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/preconditions.h"
 
 namespace kvfs::fs::derive {
 
@@ -81,37 +86,17 @@ class Machine::Client final : public client::ForwardingClient, public client::Ch
         (*machine_->chunks_)[put.id] = *put.data;
       }
     }
-    Record record;
-    record.set_actor(machine_->number_);
-    record.set_counter(machine_->counts_[record.actor()] + 1);
-    record.set_time(Now());
-    record.set_order(machine_->log_.size() + 1);
-    for (const auto& [actor, count] : machine_->counts_) {
-      if (count == 0) {
-        continue;
-      }
-      replication::pb::BranchCount* const dependency = record.add_deps();
-      dependency->set_actor(actor);
-      dependency->set_count(count);
-    }
-    client::CommitResult result;
-    Result<journal::TreePlan> plan = machine_->tree_->PlanCommit(commit.txns, &record, &result);
-    result.status = plan.status();
-    EXPECT_TRUE(plan.ok() || plan.status().code() == Code::kConflict) << plan.status().message();
-    if (plan.ok() && !plan->writes.empty()) {
-      machine_->Store(record, std::move(*plan));
-    }
-    co_return result;
+    co_return machine_->Append(commit, Now());
   }
 
   using Found = Result<std::vector<std::optional<client::Item>>>;
   Task<Result<std::optional<client::Item>>> Get(client::ItemKey key) override {
-    co_return machine_->tree_->Get(key.pk, key.ck);
+    co_return machine_->burst_->Get(key.pk, key.ck);
   }
   Task<Found> GetMany(std::vector<client::ItemKey> keys) override {
     std::vector<std::optional<client::Item>> items;
     for (const client::ItemKey& key : keys) {
-      KVFS_CO_ASSIGN_OR_RETURN(items.emplace_back(), machine_->tree_->Get(key.pk, key.ck));
+      KVFS_CO_ASSIGN_OR_RETURN(items.emplace_back(), machine_->burst_->Get(key.pk, key.ck));
     }
     co_return items;
   }
@@ -119,7 +104,7 @@ class Machine::Client final : public client::ForwardingClient, public client::Ch
     return GetMany(std::move(keys));
   }
   Task<Result<client::ScanPage>> Scan(Bytes pk, Bytes begin, Bytes end, uint32_t limit) override {
-    co_return machine_->tree_->Scan(pk, begin, end, limit);
+    co_return machine_->burst_->Scan(pk, begin, end, limit);
   }
   Task<Result<client::ScanPage>> ScanRecent(Bytes pk, Bytes begin, Bytes end,
                                             uint32_t limit) override {
@@ -130,6 +115,9 @@ class Machine::Client final : public client::ForwardingClient, public client::Ch
     co_return chunk.substr(std::min<uint64_t>(offset, chunk.size()), size);
   }
   Task<Result<std::vector<client::WorkItem>>> DueWork(int64_t now_millis, uint32_t limit) override {
+    if (machine_->burst_->has_jobs()) {
+      machine_->SealBurst();
+    }
     KVFS_CO_ASSIGN_OR_RETURN(auto jobs, machine_->tree_->DueWork(now_millis, limit));
     for (client::WorkItem& job : jobs) {
       job.visits = replication::Visits::kComplete;  // a test decides when they are due
@@ -154,6 +142,7 @@ Machine::Machine(uint64_t number, const Machine* parent, Checks checks)
       rules_ = std::make_unique<CountingRules>(&reads_);
       oracle_.emplace(base->info().name_hash_key);
       tree_.emplace(&store_, rules_.get(), base->info().name_hash_key);
+      burst_.emplace(&*tree_);
       if (parent != nullptr) {
         ReceiveAllOf(*parent);
       }
@@ -180,6 +169,7 @@ bool Machine::CanReceive(const Record& record) const {
 
 void Machine::Receive(const Record& record) {
   ASSERT_TRUE(CanReceive(record));
+  Seal();
   Result<journal::TreePlan> plan = tree_->PlanRecord(record);
   std::vector<client::Change> changes;
   while (true) {
@@ -207,6 +197,104 @@ void Machine::ReceiveAllOf(const Machine& other) {
       Receive(record);
     }
   }
+}
+
+Record Machine::NewRecord(client::HybridTime time) const {
+  Record record;
+  record.set_actor(actor_);
+  record.set_counter((counts_.contains(actor_) ? counts_.at(actor_) : 0) + 1);
+  record.set_time(time);
+  record.set_order(log_.size() + 1);
+  for (const auto& [actor, count] : counts_) {
+    replication::pb::BranchCount* const dependency = record.add_deps();
+    dependency->set_actor(actor);
+    dependency->set_count(count);
+  }
+  return record;
+}
+
+client::CommitResult Machine::Append(const client::Commit& commit, client::HybridTime time) {
+  if (!burst_->empty() && JoinsBurst(commit)) {
+    return AddToBurst(commit, time);
+  }
+  SealBurst();
+  if (JoinsBurst(commit)) {
+    return AddToBurst(commit, time);
+  }
+  Record record = NewRecord(time);
+  client::CommitResult result;
+  Result<journal::TreePlan> plan = tree_->PlanCommit(commit.txns, &record, &result);
+  result.status = plan.status();
+  EXPECT_TRUE(plan.ok() || plan.status().code() == Code::kConflict) << plan.status().message();
+  if (plan.ok() && !plan->writes.empty()) {
+    Store(record, std::move(*plan));
+  }
+  return result;
+}
+
+bool Machine::JoinsBurst(const client::Commit& commit) {
+  const auto has_writes = [](const client::Txn& txn) {
+    return !txn.writes.empty() || !txn.work_puts.empty() || !txn.work_erases.empty();
+  };
+  if (!allows_bursts_ || std::ranges::none_of(commit.txns, has_writes)) {
+    return false;
+  }
+  const Result<bool> joins = burst_->Admit(commit.txns);
+  EXPECT_TRUE(joins.ok()) << joins.status().message();
+  return joins.ok() && *joins;
+}
+
+client::CommitResult Machine::AddToBurst(const client::Commit& commit, client::HybridTime time) {
+  client::CommitResult result;
+  result.status = journal::CheckPreconditions(*burst_, commit.txns, &result);
+  if (result.status.ok()) {
+    Record unsealed = NewRecord(time);
+    EXPECT_TRUE(store_.Apply({burst_->PlanCommit(commit.txns, &unsealed)}, {}).ok());
+    result.versions.assign(commit.txns.size(), burst_->Add(std::move(unsealed)));
+  }
+  return result;
+}
+
+void Machine::SealBurst() {
+  if (burst_->empty()) {
+    return;
+  }
+  Record record = NewRecord(0);
+  Result<journal::Burst::Seal> seal = burst_->PlanSeal(&record);
+  burst_->Clear();
+  ASSERT_TRUE(seal.ok()) << seal.status().message();
+  for (const auto& [name, value] : seal->plan.items) {
+    sealed_.push_back({.pk = name.first, .cks = {name.second}});
+  }
+  for (const client::Txn& txn : seal->commit.txns) {
+    for (const client::Write& write : txn.writes) {
+      sealed_.push_back({.pk = txn.pk, .cks = {write.ck}});
+    }
+  }
+  if (journal::ChangesNothing(record)) {
+    ASSERT_TRUE(store_.Apply(std::move(seal->plan.writes), {}).ok());
+  } else {
+    Store(record, std::move(seal->plan));
+  }
+}
+
+void Machine::Seal() {
+  SealBurst();
+  const std::vector<client::Change> changes = std::exchange(sealed_, {});
+  if (listener_ && !changes.empty()) {
+    listener_(changes);
+  }
+}
+
+void Machine::Crash() {
+  constexpr uint64_t kActorsApart = 100;  // more than there are machines
+  const bool was_empty = burst_->empty();
+  actor_ += kActorsApart;
+  burst_.emplace(&*tree_);
+  const Status loaded = burst_->Load(&store_);
+  ASSERT_TRUE(loaded.ok()) << loaded.message();
+  EXPECT_EQ(burst_->empty(), was_empty);
+  Seal();
 }
 
 void Machine::Store(const Record& record, journal::TreePlan plan) {
@@ -243,12 +331,11 @@ void Machine::ExpectOracle() {
 }
 
 void Machine::ExpectSound() {
-  std::vector<Bytes> pks;
+  std::set<Bytes> unique = std::ranges::to<std::set>(burst_->PartitionKeys());
   for (const auto& [name, value] : items()) {
-    if (pks.empty() || pks.back() != name.first) {
-      pks.push_back(name.first);
-    }
+    unique.insert(name.first);
   }
+  const std::vector<Bytes> pks(unique.begin(), unique.end());
   const auto report =
       vfs().Await(CheckFilesystem(client(), vfs().store().env(), HomesAmong(pks), false));
   ASSERT_TRUE(report.ok());

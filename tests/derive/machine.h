@@ -8,6 +8,7 @@
 
 #include "fs/resolver/scenarios/conflict_test_support.h"
 #include "fs/tree/filesystem_rules.h"
+#include "kvcore/journal/log/burst.h"
 #include "kvcore/journal/log/tree_store.h"
 #include "tests/support/whole_tree.h"
 
@@ -38,6 +39,16 @@ class Machine {
   void Receive(const Record& record);
   void ReceiveAllOf(const Machine& other);
 
+  // From now on a commit waits in a burst where it can, as in Journal::Append(). Until then each
+  // one is a record.
+  void AllowBursts() { allows_bursts_ = true; }
+  const journal::Burst& burst() const { return *burst_; }
+  const journal::TreeStore& tree() const { return *tree_; }
+  // Makes the record of the burst, and has the mount read all that the seals have changed again.
+  void Seal();
+  // The same as after a restart: from the stored commits, and under another actor.
+  void Crash();
+
   // The derived items.
   Items items() const;
   size_t inode_count() const { return oracle_->inode_count(); }
@@ -55,14 +66,23 @@ class Machine {
   class Client;
   class CountingRules;
 
+  Record NewRecord(client::HybridTime time) const;
+  client::CommitResult Append(const client::Commit& commit, client::HybridTime time);
+  bool JoinsBurst(const client::Commit& commit);
+  client::CommitResult AddToBurst(const client::Commit& commit, client::HybridTime time);
+  void SealBurst();
   void Store(const Record& record, journal::TreePlan plan);
 
   const uint64_t number_;
+  uint64_t actor_ = number_;
   const Checks checks_;
   const std::shared_ptr<std::map<client::ChunkId, Bytes>> chunks_;
   testing::MemoryLocalStore store_;
   std::unique_ptr<client::TreeRules> rules_;
   std::optional<journal::TreeStore> tree_;
+  std::optional<journal::Burst> burst_;
+  bool allows_bursts_ = false;
+  std::vector<client::Change> sealed_;  // since the last Seal()
   std::optional<testing::WholeTree> oracle_;
   std::vector<Record> log_;
   Counts counts_;

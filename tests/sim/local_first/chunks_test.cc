@@ -10,6 +10,7 @@ namespace {
 TEST_F(LocalFirst, LateDropSparesChunkThatWasPutAgain) {
   for (const char* const letter : {"x", "y", "x"}) {
     EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks(letter)), 0);
+    Seal(kA);
   }
   Sleep(20 * kSecond);
   EXPECT_EQ(CopiesOf('x'), 3);
@@ -218,6 +219,7 @@ TEST_F(LocalFirst, ReturningMachineNeverShowsVersionWhoseChunksAreGone) {
   Sleep(10 * kSecond);
   Isolate(kB);
   EXPECT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, Chunks("b")), 0);
+  Seal(kA);
   for (const char* const letters : {"cdefghij", "klmnopqr", "stuvwxyz"}) {
     Write(kA, letters, Chunks(letters));  // more than one reply takes
   }

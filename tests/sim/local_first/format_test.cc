@@ -1,5 +1,7 @@
 // Journal entries that no recorded store has. They are spelled out here as doc/formats/journal.md
 // defines them, and must keep their meaning.
+#include "fs/model/inode_store.h"
+#include "fs/model/keys.h"
 #include "kvcore/base/coding.h"
 #include "kvcore/model/pk_items.h"
 #include "tests/sim/local_first/machines_test_support.h"
@@ -12,6 +14,7 @@ using Writes = std::vector<replication::StoreWrite>;
 TEST_F(LocalFirst, StoredStashIsAppliedAfterRestart) {
   Isolate(kB);
   MakeDirectory(kA, "d");
+  Seal(kA);
   Writes writes;
   journal::pb::Record last;
   for (auto records = nodes_.node(kA)->store()->Scan("\x03r", "\x03s"); records->Valid();
@@ -28,6 +31,40 @@ TEST_F(LocalFirst, StoredStashIsAppliedAfterRestart) {
   Boot(kB);
   EXPECT_THAT(Names(kB), ElementsAre("d"));
   EXPECT_EQ(CountKeys(kB, journal::Table::kUnstashing), 0);
+}
+
+TEST_F(LocalFirst, StoredBurstIsSealedAfterRestart) {
+  Write(kA, "f", "content");
+  Sleep(kSecond);
+  const fs::Ino file = Find(kA, "f");
+  const client::ItemKey key{fs::keys::DirectoryPk(fs::kRootIno), fs::keys::Inode(file)};
+  fs::pb::Inode inode = *fs::DecodeInode((*nodes_.Run(mounts_[kA].client->Get(key)))->value());
+  journal::pb::Record commit;
+  commit.set_actor(77);
+  commit.set_counter(1);
+  commit.set_order(1);
+  commit.set_time(mounts_[kA].client->Now());
+  commit.set_is_for_tree(true);
+  commit.add_keys()->set_pk(key.pk);
+  journal::pb::ItemChange* const item = commit.mutable_keys(0)->add_items();
+  item->set_ck(key.ck);
+  Writes writes;
+  for (const uint32_t rights : {0640U, 0600U}) {
+    inode.set_mode(S_IFREG | rights);
+    item->set_value(inode.SerializeAsString());
+    Bytes row = "\x03o";
+    PutBigEndian64(&row, writes.size());
+    writes.push_back(replication::WriteOf(row, commit.SerializeAsString()));
+  }
+  ASSERT_TRUE(nodes_.node(kA)->store()->Apply(std::move(writes), {}).ok());
+  nodes_.Kill(kA);
+  Boot(kA);
+  Heal();
+  for (const size_t machine : {kA, kB}) {
+    EXPECT_EQ(nodes_.Run(mounts_[machine].vfs->GetAttr(Find(machine, "f")))->mode, S_IFREG | 0600U);
+    EXPECT_EQ(Read(machine, "f"), "content");
+  }
+  EXPECT_EQ(CountKeys(kA, journal::Table::kUnsealed), 0U);
 }
 
 TEST_F(LocalFirst, StoredNoteOfMissingChunkIsActedOnAfterRestart) {

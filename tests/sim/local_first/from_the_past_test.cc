@@ -16,6 +16,10 @@ class FromThePast : public FiveMachines {
   // Copies the store to the disk that the machine gets after LoseDisk().
   void BackUp(size_t machine) {
     SwitchOff(machine);
+    CopyDisk(machine);
+  }
+  // The same for a machine that is off, which it starts.
+  void CopyDisk(size_t machine) {
     env::FileSystem* const files = nodes_.world().machine(machine).env().files;
     const std::string from = "/disk" + std::to_string(nodes_.losses(machine));
     const std::string to = "/disk" + std::to_string(nodes_.losses(machine) + 1);
@@ -112,6 +116,7 @@ TEST_F(FromThePast, RenamesMayArriveBeforeTheRestoredStoreCopiesTheTree) {
   DeleteFiles();
   Restore(kB);
   TouchFiles();
+  Seal(kB);
   const auto touched = JournalOf(kB).shared().journal->extent().applied;
   DropAlso([](const env::Message& message) {
     node::pb::RpcHeader header;
@@ -124,6 +129,42 @@ TEST_F(FromThePast, RenamesMayArriveBeforeTheRestoredStoreCopiesTheTree) {
   Sleep(kUntilForgotten);
   DropAlso({});
   ExpectFilesOnEachAlone();
+}
+
+// The copy seals the same commits again, under another actor.
+TEST_F(FromThePast, StoreThatWasCopiedInABurstLosesNothing) {
+  Write(kB, "old", "first");
+  Reunite({kA, kB});
+  for (const char* const name : {"old", "kept", "edited", "moved", "deleted"}) {
+    Write(kB, name, Chunks("b") + name);
+  }
+  ASSERT_TRUE(JournalOf(kB).shared().journal->has_unsealed());
+  nodes_.Kill(kB);
+  nodes_.Run(mounts_[kB].Stop());
+  nodes_.Bury();
+  CopyDisk(kB);
+  Reunite({kA, kB});
+  Write(kA, "old", "later");
+  Write(kA, "edited", "later");
+  Rename(kA, "moved", "elsewhere");
+  Remove(kA, "deleted");
+  Sleep(kUntilForgotten);
+  Restore(kB);
+  Sleep(kSecond);
+  Reunite({kA, kB});
+  Sleep(kUntilForgotten);
+  Isolate(kA);
+  EXPECT_EQ(Names(kA), Names(kB));
+  RecordProperty("names", ::testing::PrintToString(Names(kA)));
+  for (const size_t machine : {kA, kB}) {
+    EXPECT_EQ(Read(machine, "old"), "later");
+    EXPECT_EQ(Read(machine, "edited"), "later");
+    EXPECT_TRUE(Read(machine, "kept") == Chunks("b") + "kept");
+    EXPECT_TRUE(Read(machine, "elsewhere") == Chunks("b") + "moved");
+    for (const std::string& name : Names(machine)) {  // what has come back is whole too
+      EXPECT_FALSE(Read(machine, name).starts_with("errno")) << name;
+    }
+  }
 }
 
 TEST_F(FromThePast, RemovedMachineKeepsTheContentOfWhatItRenames) {

@@ -150,6 +150,10 @@ class LocalFirst : public ::testing::Test {
   }
 
   journal::Replicator& JournalOf(size_t machine) { return *nodes_.node(machine)->journal(); }
+  // Makes a record of the machine's latest commits at once.
+  void Seal(size_t machine) {
+    ASSERT_TRUE(nodes_.Run(JournalOf(machine).shared().journal->Seal()).ok());
+  }
   void AwaitMerge(size_t machine) {
     ASSERT_TRUE(Within(90 * kSecond, [&] { return !JournalOf(machine).HasUnmergedRecords(); }));
   }

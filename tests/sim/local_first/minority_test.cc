@@ -36,8 +36,11 @@ class TwoOfFive : public FiveMachines {
   uint64_t BytesOfOneRecord() {
     const journal::Journal& journal = *JournalOf(kA).shared().journal;
     EXPECT_EQ(Try(kA, &SimFiles::Chmod, std::string("f"), uint32_t{0600}), 0);
+    Seal(kA);
     const uint64_t before = journal.own_bytes();
     EXPECT_EQ(Try(kA, &SimFiles::Chmod, std::string("f"), uint32_t{0644}), 0);
+    Seal(kA);
+    EXPECT_GT(journal.own_bytes(), before);
     return journal.own_bytes() - before;
   }
 };

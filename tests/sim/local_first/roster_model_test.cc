@@ -152,6 +152,7 @@ class RosterModel : public FiveMachines, public ::testing::WithParamInterface<ui
     const journal::Roster roster = RosterOn(machine);
     files_[path] = RandomBytes(Below(2) == 0 ? 100 : 150'000);
     Write(machine, path, files_[path]);
+    Seal(machine);
     const journal::Journal& journal = *JournalOf(machine).shared().journal;
     for (auto& [removed, records] : secrets_) {
       if (roster.removed.contains(removed + 1) && JournalOf(machine).mode() == Mode::kLocal) {

@@ -91,6 +91,13 @@ class LocalFirstWithSmallBacklog : public LocalFirst {
           options->journal.max_backlog_bytes = kSmallBacklog;
         }) {}
 
+  // Writes a file as two records, since the backlog counts those.
+  void WriteRecords(const std::string& name) {
+    Write(kA, name, "x");
+    Seal(kA);
+    ASSERT_EQ(Try(kA, &SimFiles::Chmod, name, uint32_t{0600}), 0);
+    Seal(kA);
+  }
   uint64_t Unmerged() {
     const journal::Shared& shared = JournalOf(kA).shared();
     return journal::Distance(shared.journal->extent().applied,
@@ -101,7 +108,7 @@ class LocalFirstWithSmallBacklog : public LocalFirst {
 TEST_F(LocalFirstWithSmallBacklog, FastWriterIsSlowedDown) {
   SetRoundTrip(20 * kMilli);
   for (int i = 0; i < 300; ++i) {
-    Write(kA, std::to_string(i), "x");
+    WriteRecords(std::to_string(i));
     ASSERT_LE(Unmerged(), 100);
   }
 }
@@ -110,7 +117,7 @@ TEST_F(LocalFirstWithSmallBacklog, SlowThirdMachineDoesNotSetThePace) {
   HoldBackStream(kC);
   const int64_t began = Now();
   for (int i = 0; i < 300; ++i) {
-    Write(kA, std::to_string(i), "x");
+    WriteRecords(std::to_string(i));
   }
   EXPECT_LT(Now() - began, 10 * kSecond);
   EXPECT_TRUE(Within(5 * kSecond, [&] { return Unmerged() == 0; }));
@@ -122,7 +129,7 @@ TEST_F(LocalFirstWithSmallBacklog, OfflineWriterIsNot) {
   Sleep(3 * kSecond);
   const int64_t began = Now();
   for (int i = 0; i < 300; ++i) {
-    Write(kA, std::to_string(i), "x");
+    WriteRecords(std::to_string(i));
   }
   EXPECT_LT(Now() - began, kSecond);
   EXPECT_GT(Unmerged(), 300);

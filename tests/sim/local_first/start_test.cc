@@ -38,6 +38,7 @@ TEST_F(LocalFirst, JournalIsEmptyOnceAllMembersHaveIt) {
   Isolate(kC);
   MakeDirectory(kA, "d");
   Write(kA, "d/f", Chunks("a"));
+  Seal(kA);
   Write(kA, "d/f", Chunks("b"));
   Sleep(20 * kSecond);
   EXPECT_GT(CountKeys(kA, journal::Table::kRecord), 0);  // for C

@@ -63,6 +63,7 @@ class Vault : protected WithPlace, public FiveMachines {
 
   // As `kvfs sync`. Returns the problem, if there is one.
   std::string Sync(size_t machine, Depth depth = Depth::kList) {
+    Seal(machine);
     const journal::Frontier records = RecordsOn(machine);
     VaultsOf(machine)->Request(depth);
     const uint64_t visit = StatusOf(machine).requested_visits();
