@@ -17,6 +17,9 @@ namespace {
 constexpr int kCommitShift = 48;
 static_assert(Burst::kMaxCommits < uint64_t{1} << (62 - kCommitShift), "as for any counter");
 
+// About what a record needs for a reference, or for an item beside its value.
+constexpr uint64_t kBytesPerEntry = 100;
+
 Bytes UnsealedKey(size_t index) { return NumberKey(Table::kUnsealed, index); }
 
 }  // namespace
@@ -143,13 +146,13 @@ client::VersionId Burst::Add(pb::Record commit) {
   dot_ = DotOf(commit);
   time_ = commit.time();
   const Dot dot{dot_.epoch, dot_.counter + (uint64_t{++commits_} << kCommitShift)};
-  bytes_ += commit.bytes();
+  bytes_ += commit.bytes() + kBytesPerEntry * (commit.puts().size() + commit.drops().size());
   for (pb::KeyChange& key : *commit.mutable_keys()) {
     for (pb::ItemChange& item : *key.mutable_items()) {
       ChangesByKey& changes = item.ck().starts_with(replication::kPkWorkCk) ? jobs_ : items_;
       Change& change = changes[key.pk()][std::move(*item.mutable_ck())];
       bytes_ -= change.value.has_value() ? change.value->size() : 0;
-      bytes_ += item.value().size();
+      bytes_ += item.value().size() + (change.dot == Dot() ? kBytesPerEntry : 0);
       change.value = item.erase() ? std::nullopt : std::optional(std::move(*item.mutable_value()));
       change.dot = dot;
     }

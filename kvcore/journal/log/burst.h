@@ -80,7 +80,7 @@ class Burst {
   Dot dot_;
   client::HybridTime time_ = 0;  // of the latest commit
   size_t commits_ = 0;
-  uint64_t bytes_ = 0;  // of the values in `items_`, and of the new chunks
+  uint64_t bytes_ = 0;  // about those of the seal, with its new chunks
 };
 
 }  // namespace kvfs::journal

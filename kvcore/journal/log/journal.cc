@@ -73,6 +73,11 @@ void AddChunksOf(const pb::Record& record, replication::TreeChange* change) {
   }
 }
 
+bool ChangesNothing(const pb::Record& record) {
+  return record.facts().empty() && record.keys().empty() && record.puts().empty() &&
+         record.drops().empty();
+}
+
 // A commit without writes only frees or brings chunks, and its record says so by its form.
 bool HasWrites(const replication::Commit& commit) {
   return std::ranges::any_of(commit.txns, [](const replication::Txn& txn) {

@@ -98,18 +98,12 @@ Task<Status> Journal::SealLocked() {
   const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
   KVFS_CO_RETURN_IF_ERROR(SkipAbsent(store_, &chunks));
 
-  // The commits are acknowledged, so their seal may use the reserve of a full disk.
-  const replication::ApplyOptions options{.may_use_reserve = true};
-  if (ChangesNothing(record)) {
-    const std::unique_lock lock(tree_mutex_);
-    KVFS_CO_RETURN_IF_ERROR(store_->Apply(std::move(seal.plan.writes), options).status());
-    burst_.Clear();
-  } else {
-    const int64_t age_micros = parts_.clock->MonotonicMicros() - burst_began_micros_;
-    KVFS_CO_RETURN_IF_ERROR(
-        Store(record, &chunks, &seal.plan, options, {.age_micros = age_micros}));
-    parts_.on_items(seal.plan, 0, &seal.commit);
-  }
+  // The commits are acknowledged, so their seal may use the reserve of a full disk. It is stored
+  // even if it changes nothing, or the next burst would repeat the versions of this one.
+  const int64_t age_micros = parts_.clock->MonotonicMicros() - burst_began_micros_;
+  KVFS_CO_RETURN_IF_ERROR(
+      Store(record, &chunks, &seal.plan, {.may_use_reserve = true}, {.age_micros = age_micros}));
+  parts_.on_items(seal.plan, 0, &seal.commit);
   has_unsealed_ = false;  // last, so that status counts the commits in one way or the other
   if (seal.queues_drops) {
     NoteDrops();

@@ -87,11 +87,6 @@ Result<pb::Record> ParseRecord(ByteView stored) {
   return record;
 }
 
-bool ChangesNothing(const pb::Record& record) {
-  return record.facts().empty() && record.keys().empty() && record.puts().empty() &&
-         record.drops().empty();
-}
-
 void StampPuts(pb::Record* record) {
   *record->mutable_put_stamp() = replication::ToProto(replication::PkState{.epoch = {}, .seq = 1});
 }

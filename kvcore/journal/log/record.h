@@ -19,7 +19,6 @@ inline Dot DotOf(const pb::Record& record) { return {record.actor(), record.coun
 Status CheckRecord(const pb::Record& record);
 Result<pb::Record> ParseRecord(ByteView stored);
 
-bool ChangesNothing(const pb::Record& record);
 // Marks its puts as those of a commit with a transaction.
 void StampPuts(pb::Record* record);
 

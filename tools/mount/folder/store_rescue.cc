@@ -181,6 +181,7 @@ class SharedRescue {
         options_, env_, from_,
         {.on_write = std::bind_front(&SharedRescue::TakeLogged, this), .on_gap = on_gap}));
     KVFS_ASSIGN_OR_RETURN(const bool has_lost_keys, HasLostKeys(options_, env_, from_));
+    has_gap_ = has_gap_ || has_lost_keys;
     if (!has_lost_keys && !has_unreplayed_writes_) {
       return Status::Ok();
     }
@@ -325,7 +326,7 @@ class SharedRescue {
   const Bytes vaults_prefix_ = journal::vault::AttachmentKey({});
   UnsentAudit audit_;
   bool has_unreplayed_writes_ = false;
-  bool has_gap_ = false;
+  bool has_gap_ = false;  // in the logs or the tables
 };
 
 // Applies the items that follow damage in the logs.
