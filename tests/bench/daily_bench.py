@@ -18,7 +18,7 @@ import tempfile
 import time
 
 from link_bench import GIT, Source, Standalone
-from link_systems import LocalFirst
+from link_systems import LocalFirst, cpu_seconds
 from side_by_side import run
 
 # Each row has an untimed script and a timed one. A person pauses between commands, so the rows do.
@@ -37,6 +37,9 @@ ROWS = {
     "300 SQLite inserts, WAL": ("", "sqlite3 database < $INPUTS/inserts.sql"),
     "write 256 MiB and sync": ("", "dd if=$INPUTS/large of=large bs=1M conv=fsync status=none"),
 }
+# For --processor: after how many seconds all is done that a row has only postponed. A deleted file is
+# forgotten after a minute.
+IDLE_AFTER = {"`tar -x`": 15, "`rm -rf`": 90}
 PACKAGES = ("asyncio", "concurrent", "email", "http", "json", "logging", "unittest", "urllib")
 
 
@@ -72,22 +75,39 @@ def make_inputs(work, files):
     (work / "large").write_bytes(os.urandom(256 << 20))
 
 
+def shell(system, work, script):
+    run("sh", "-ec", script, cwd=system.mount, stdout=subprocess.DEVNULL,
+        env={**os.environ, "INPUTS": str(work)})
+
+
 def measure(system, work):
     """Yields each row and its seconds."""
-    def shell(script):
-        run("sh", "-ec", script, cwd=system.mount, stdout=subprocess.DEVNULL,
-            env={**os.environ, "INPUTS": str(work)})
-
     try:
         system.up()
         for row, (before, timed) in ROWS.items():
-            shell(f"{before}\nsync")
+            shell(system, work, f"{before}\nsync")
             system.drain()
             began = time.monotonic()
-            shell(timed)
+            shell(system, work, timed)
             yield row, time.monotonic() - began
     finally:
         system.down()
+
+
+def print_processor_times(joined, work):
+    """Prints the processor time of each daemon, from the start of a row until it is idle again."""
+    print("| | writer, s | other machine, s |\n|---|--:|--:|")
+    try:
+        joined.up()
+        joined.drain()
+        pids = joined.pids()
+        for row, seconds in IDLE_AFTER.items():
+            began = [cpu_seconds(pid) for pid in pids]
+            shell(joined, work, "\n".join(ROWS[row]))
+            time.sleep(seconds)
+            print(f"| {row} |", *(f"{cpu_seconds(pid) - first:.2f} |" for pid, first in zip(pids, began)))
+    finally:
+        joined.down()
 
 
 def print_table(seconds):
@@ -104,6 +124,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--files", type=int, default=4000)
+    parser.add_argument("--processor", action="store_true",
+                        help="measure the processor time of joined machines, with postponed work")
     options = parser.parse_args()
     own, other = sorted(os.sched_getaffinity(0))[:2]
     os.sched_setaffinity(0, {own})
@@ -112,6 +134,9 @@ def main():
         make_inputs(work, options.files)
         joined = LocalFirst(work, 0, 2)
         joined.peers_processor = str(other)
+        if options.processor:
+            print_processor_times(joined, work)
+            return
         systems = (Disk(work), Standalone(work), joined)
         seconds = {system: collections.defaultdict(list) for system in systems}
         for system in systems * options.runs:
