@@ -66,16 +66,13 @@ class AsOrdinaryUser(Watching):
         self.assert_shows(2, "cat d/mode", "1")
         self.watch("inotifywait", "-mr", "--format=%e %w%f", "d")
         self.assert_prints("Watches established.")
-        os.unlink(self.path(1, "d/gone"))
-        os.symlink("old", self.path(1, "d/link"))
-        os.chmod(self.path(1, "d/mode"), 0o600)
+        self.shell(1, "rm d/gone & ln -s old d/link & chmod 600 d/mode; wait")
         self.assert_prints("DELETE d/gone", "CREATE d/link", "ATTRIB d/mode")
 
-        Path(self.path(1, "d/tmp")).write_text("saved")
-        os.rename(self.path(1, "d/tmp"), self.path(1, "d/old"))
+        self.shell(1, "printf saved > d/tmp; mv d/tmp d/old")
         either = r"(?m)^(MOVED_TO|CLOSE_WRITE,CLOSE) d/old$"  # the rename may share the write's record
         eventually(lambda: self.assertRegex(self.output.read_text(), either), 30)
-        self.assertEqual(Path(self.path(2, "d/old")).read_text(), "saved")
+        self.assert_shows(2, "cat d/old", "saved")
 
 
 class AsRoot(Watching):

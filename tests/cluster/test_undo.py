@@ -92,7 +92,7 @@ class Undo(unittest.TestCase):
 
     def test_long_history_counts_all_and_lists_the_newest(self):
         self.given("touch $(seq 50)")
-        self.on(1, "for i in $(seq 50); do rm $i; done")
+        self.on(1, "rm $(seq 47); for i in 48 49 50; do sleep .3; rm $i; done")  # a burst has one time
         listing = json.loads(self.on(1, "kvfs history --json --limit 3"))
         self.assertEqual(listing["count"], 50)
         self.assertEqual([one["path"] for one in listing["versions"]],

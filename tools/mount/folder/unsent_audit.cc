@@ -126,7 +126,14 @@ void UnsentAudit::AddLoss(uint64_t id, uint64_t after, uint64_t count) {
     findings_.lost_after_millis = actor.millis;
   }
   findings_.lost_changes += count;
-  const LostCommits lost{.count = count, .before = actor.recent, .mentioned = mentioned_};
+  LostCommits lost{.count = count, .before = actor.recent, .mentioned = mentioned_};
+  const std::ranges::subrange bursts(bursts_.upper_bound({id, after}),
+                                     bursts_.upper_bound({id, after + count}));
+  for (const auto& [seal, commits] : bursts) {
+    for (const auto& [key, commit] : commits) {
+      AddLostCommit(commit, &lost.before);
+    }
+  }
   const auto is_empty = [this](fs::InodeRef file) { return empty_.contains(file.ino); };
   for (const fs::Ino file : FindUnfilled(lost, is_empty)) {
     empty_[file].is_unfilled = true;
@@ -134,16 +141,9 @@ void UnsentAudit::AddLoss(uint64_t id, uint64_t after, uint64_t count) {
   for (const fs::InodeRef file : mentioned_) {
     findings_.mentioned.insert(file.ino);
   }
-  const std::ranges::subrange bursts(bursts_.upper_bound({id, after}),
-                                     bursts_.upper_bound({id, after + count}));
-  for (const auto& [seal, commits] : bursts) {
-    for (const auto& [key, commit] : commits) {
-      AddLostCommit(commit);
-    }
-  }
 }
 
-void UnsentAudit::AddLostCommit(const journal::pb::Record& commit) {
+void UnsentAudit::AddLostCommit(const journal::pb::Record& commit, RecentFiles* recent) {
   findings_.lost_commits.push_back(commit);
   for (const journal::pb::KeyChange& key : commit.keys()) {
     for (const journal::pb::ItemChange& item : key.items()) {
@@ -152,6 +152,7 @@ void UnsentAudit::AddLostCommit(const journal::pb::Record& commit) {
         continue;
       }
       findings_.mentioned.insert(file->ino);
+      recent->Add(*file);
       // If it creates or truncates the file, the commit with the bytes may be the unreadable one.
       fs::pb::Inode record;
       const bool is_saved =
@@ -180,8 +181,9 @@ UnsentAudit::Findings UnsentAudit::Finish() {
   const journal::Dot last = last_logged_.value_or(journal::Dot());
   if (batches_lost_at_end_ > 0 && CountOf(elsewhere_, last.epoch) <= last.counter) {
     if (!unsealed.has_value()) {  // else the gap is part of that burst, or follows it
-      AddLoss(last.epoch, last.counter, batches_lost_at_end_);
-      findings_.lost_changes -= batches_lost_at_end_;
+      const uint64_t saves = (batches_lost_at_end_ + 1) / 2;  // each is a commit and its seal
+      AddLoss(last.epoch, last.counter, saves);
+      findings_.lost_changes -= saves;
     }
     findings_.is_end_lost = true;
   }

@@ -57,7 +57,7 @@ class UnsentAudit {
   void AddCommit(ByteView key, ByteView value);
   // The `count` records of an actor that follow its record `after` are lost.
   void AddLoss(uint64_t id, uint64_t after, uint64_t count);
-  void AddLostCommit(const journal::pb::Record& commit);
+  void AddLostCommit(const journal::pb::Record& commit, RecentFiles* recent);
   void FollowFile(const fs::pb::FactChanges::OfInode& file, const Bytes& record_key);
 
   journal::Frontier elsewhere_;  // the records that another machine has
