@@ -271,11 +271,7 @@ void Machine::SealBurst() {
       sealed_.push_back({.pk = txn.pk, .cks = {write.ck}});
     }
   }
-  if (journal::ChangesNothing(record)) {
-    ASSERT_TRUE(store_.Apply(std::move(seal->plan.writes), {}).ok());
-  } else {
-    Store(record, std::move(seal->plan));
-  }
+  Store(record, std::move(seal->plan));
 }
 
 void Machine::Seal() {
