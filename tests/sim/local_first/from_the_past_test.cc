@@ -155,7 +155,6 @@ TEST_F(FromThePast, StoreThatWasCopiedInABurstLosesNothing) {
   Sleep(kUntilForgotten);
   Isolate(kA);
   EXPECT_EQ(Names(kA), Names(kB));
-  RecordProperty("names", ::testing::PrintToString(Names(kA)));
   for (const size_t machine : {kA, kB}) {
     EXPECT_EQ(Read(machine, "old"), "later");
     EXPECT_EQ(Read(machine, "edited"), "later");

@@ -127,11 +127,12 @@ TEST_F(Sealing, QueuedDropSparesAChunkThatTheBurstPutsAgain) {
 TEST_F(Sealing, ChunksThatComeAndGoAreFreedAndNeverSent) {
   const Bytes passing = RandomBytes(kChunkBytes);
   const Bytes key = replication::ChunkDataKey(Sha256(passing));
+  const uint64_t records = JournalOf(kA).shared().journal->own_records();
   const uint64_t traffic = TrafficOf([&] {
     ASSERT_EQ(Try(kA, &SimFiles::WriteAt, "f", 0U, passing), 0);
     ASSERT_TRUE(*nodes_.node(kA)->store()->Contains(key));
     Overwrite("z");
-    ASSERT_EQ(JournalOf(kA).shared().journal->own_records(), 0U);
+    ASSERT_EQ(JournalOf(kA).shared().journal->own_records(), records);
     Sleep(10 * kSecond);
   });
   EXPECT_LT(traffic, kChunkBytes);
