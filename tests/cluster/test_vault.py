@@ -152,6 +152,25 @@ class OneMachine(VaultCase):
         self.assertIn("uploaded again", self.kvfs(1, "vault", "check", code=2))
         self.assert_recovers()
 
+    def test_trial_does_not_vouch_for_changes_in_a_damaged_upload(self):
+        self.add()
+        uploads = []
+        for name in ("first", "second"):
+            before = self.files().keys()
+            self.m.shell(1, "", f"echo x > {name}")
+            self.kvfs(1, "sync")
+            uploads.append(next(path for path in self.files().keys() - before if path.parent.name == "log"))
+        self.kvfs(1, "umount")
+        self.assertIn("every file can be recovered", self.recover("--trial"))
+        for path, code in zip(uploads, (2, 0)):  # the last one looks like an upload that was interrupted
+            intact = path.read_bytes()
+            for damaged in (intact[:-100], intact[:-20] + bytes([intact[-20] ^ 1]) + intact[-19:]):
+                path.write_bytes(damaged)
+                output = self.recover("--trial", code=code)
+                self.assertIn("1 upload was interrupted or damaged", output)
+                self.assertNotIn("every file", output)
+            path.write_bytes(intact)
+
     def test_deleted_files_are_reported_and_uploaded_again(self):
         self.fill()
         self.add()

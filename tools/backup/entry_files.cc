@@ -74,15 +74,15 @@ Status SetEntryAttributes(int directory, const std::string& name, const backup::
   // A user may set extended attributes only while the file is writable, which its mode or an ACL
   // may end.
   KVFS_RETURN_IF_ERROR(SetXattrs(reached, entry, /*acls=*/false, shown));
-  if (!S_ISLNK(entry.mode()) && chmod(reached.c_str(), entry.mode() & ALLPERMS) != 0) {
-    return ErrnoStatus("cannot set the permissions of " + shown, errno);
-  }
-  KVFS_RETURN_IF_ERROR(SetXattrs(reached, entry, /*acls=*/true, shown));
+  // Before the mode, which may keep a user from reaching a directory as ".".
   const std::array<timespec, 2> times{ToTimespec(entry.atime()), ToTimespec(entry.mtime())};
   if (utimensat(AT_FDCWD, reached.c_str(), times.data(), AT_SYMLINK_NOFOLLOW) != 0) {
     return ErrnoStatus("cannot set the times of " + shown, errno);
   }
-  return Status::Ok();
+  if (!S_ISLNK(entry.mode()) && chmod(reached.c_str(), entry.mode() & ALLPERMS) != 0) {
+    return ErrnoStatus("cannot set the permissions of " + shown, errno);
+  }
+  return SetXattrs(reached, entry, /*acls=*/true, shown);
 }
 
 }  // namespace kvfs::tools

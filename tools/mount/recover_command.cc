@@ -125,7 +125,7 @@ Result<std::string> RecoveryTarget(const RecoverFlags& flags, const std::string&
 void PrintRecoveredState(const Recovery::State& state) {
   for (const Recovery::LastWrite& write : state.writes) {
     PrintLine("the vault has the changes of " +
-              (write.name.empty() ? "node " + std::to_string(write.node) : write.name) + " up to " +
+              (write.name.empty() ? "a removed machine" : write.name) + " up to " +
               LocalTimeText(write.millis));
   }
   if (state.unusable_batches > 0) {
@@ -133,9 +133,14 @@ void PrintRecoveredState(const Recovery::State& state) {
                Plural(state.unusable_batches, "later upload is", "later uploads are") +
                    " incomplete or damaged, and left out");
   }
+  if (state.unreadable_batches > 0) {
+    PrintError(kRecoverProgram,
+               Plural(state.unreadable_batches, "upload was", "uploads were") +
+                   " interrupted or damaged; check that the dates above are recent enough");
+  }
 }
 
-Result<bool> TryRecovery(Recovery* recovery) {
+Result<bool> TryRecovery(Recovery* recovery, const Recovery::State& state) {
   ProgressLine line;
   uint64_t shown = 0;
   const auto progress = [&](uint64_t bytes) {
@@ -146,10 +151,16 @@ Result<bool> TryRecovery(Recovery* recovery) {
   KVFS_ASSIGN_OR_RETURN(const Recovery::Verdict verdict,
                         BlockingWait(recovery->ReadContent(progress)));
   line.Clear();
-  PrintLine(verdict.unreadable_files == 0
-                ? "every file can be recovered"
-                : Plural(verdict.unreadable_files, "file") +
-                      " cannot be recovered; run `kvfs vault check` on a machine that has them");
+  if (verdict.unreadable_files > 0) {
+    PrintLine(Plural(verdict.unreadable_files, "file") +
+              " cannot be recovered; run `kvfs vault check` on a machine that has them");
+  } else if (state.unusable_batches + state.unreadable_batches > 0) {
+    PrintLine(
+        "only the state of those dates can be recovered; run `kvfs vault check` on a machine that "
+        "has later changes");
+  } else {
+    PrintLine("every file can be recovered");
+  }
   return verdict.unreadable_files == 0;
 }
 
@@ -182,6 +193,9 @@ Result<bool> WriteRecovered(Recovery* recovery, ScratchStore* scratch, const std
     return outage.ok();
   };
   request.report = [&](const ExportProblem& problem) {
+    if (const std::lock_guard lock(mutex); !outage.ok()) {
+      return;  // the file is not to blame
+    }
     line.Clear();
     is_whole = false;
     PrintError(kRecoverProgram, problem.message);
@@ -227,7 +241,7 @@ Result<int> Recover(const RecoverFlags& flags) {
     return state.status().Annotate(place);
   }
   PrintRecoveredState(*state);
-  const Result<bool> is_whole = flags.is_trial ? TryRecovery(recovery->get())
+  const Result<bool> is_whole = flags.is_trial ? TryRecovery(recovery->get(), *state)
                                                : WriteRecovered(recovery->get(), &scratch, target);
   KVFS_RETURN_IF_ERROR(is_whole.status());
   return *is_whole && state->unusable_batches == 0 ? kExitOk : kExitProblems;

@@ -110,8 +110,9 @@ Status SftpSession::Ended() {
   }
   const std::string said(Trim(complaint_));
   return Status::Unavailable(
-      said.empty() ? "the connection has ended; is ssh installed, and does the server offer SFTP?"
-                   : said.substr(said.rfind('\n') + 1));
+      said.empty()
+          ? "the connection has ended (check the network, ssh, and that the server offers SFTP)"
+          : said.substr(said.rfind('\n') + 1));
 }
 
 Status SftpSession::TakePackets() {

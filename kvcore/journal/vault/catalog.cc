@@ -24,6 +24,16 @@ Keyring::FileKeys Catalog::file_keys() const {
   return keys;
 }
 
+uint64_t Catalog::CountUnreadableBatches() const {
+  const auto is_torn = [](const auto& one) {
+    return one.first.starts_with(kLogDirectory) && one.second.is_torn();
+  };
+  const auto is_altered = [this](const auto& one) {  // the void ones are among the files
+    return one.first.starts_with(kLogDirectory) && !files_.contains(one.first);
+  };
+  return std::ranges::count_if(files_, is_torn) + std::ranges::count_if(refused_, is_altered);
+}
+
 // ---- Changes ----
 
 Status Catalog::Put(const std::string& path, pb::KnownFile file,

@@ -30,6 +30,8 @@ class Catalog {
   Task<Status> Refresh(bool lists_packs, bool follows_batches = true);
 
   const Files& files() const { return files_; }
+  // Counts the files in the log whose end is missing or altered, so that nothing is known of them.
+  uint64_t CountUnreadableBatches() const;
   Keyring::FileKeys file_keys() const;
   // Changes whenever a file stops being reliable.
   uint64_t setbacks() const { return setbacks_; }

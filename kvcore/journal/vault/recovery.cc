@@ -143,6 +143,7 @@ Task<Status> Recovery::ApplyRecords(const pb::Batch* batch, Frontier* applied) {
 
 Result<Recovery::State> Recovery::Describe(const Contents& contents) const {
   State state{.records = contents.records, .writes = {}};
+  state.unreadable_batches = archive_->catalog.CountUnreadableBatches();
   std::map<env::NodeId, int64_t> latest;
   for (const auto& [path, file] : archive_->catalog.files()) {
     if (!file.has_batch()) {

@@ -34,6 +34,8 @@ class Recovery {
     std::vector<LastWrite> writes;  // the latest of each machine that the tree holds
     // Batches that are damaged or follow a missing one, and whose changes the tree lacks.
     uint64_t unusable_batches = 0;
+    // Batches that may have had later changes. An interrupted upload leaves one too.
+    uint64_t unreadable_batches = 0;
   };
   struct Verdict {
     uint64_t bytes = 0;

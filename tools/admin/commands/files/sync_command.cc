@@ -187,6 +187,7 @@ Result<int> SyncCommand(const SyncFlags& flags) {
         [&](const auto& peer) { return !outcome.done.contains(peer.node_id()); });
     PrintLine(outcome.journal.is_read_only()
                   ? "This machine is read-only, so it has nothing to send."
+              : outcome.journal.peers().empty() ? "This folder has no other machine."
               : is_everywhere && relies_on_vault
                   ? "All machines have the changes of this one, or get them from a vault."
               : is_everywhere               ? "All machines have the changes of this one."
