@@ -34,7 +34,7 @@ class TwoMachines(unittest.TestCase):
             self.kvfs("umount")
             self.machines.mount(1)
             self.assertEqual(self.other_machine()["last_seen_millis"], seen)
-            self.assert_status(r"this machine\n.* offline, last seen .* ago; lacks \d+ changes .*\n"
+            self.assert_status(r"this machine\n.* offline, last seen .* ago; lacks \d+ changes? .*\n"
                                r"History: .*\n$")
             details = self.machines.run(1, "kvfs-admin", "status", self.machines.path(1), code=2).stdout
             self.assertNotIn("kvfs-admin recover", details)
