@@ -9,7 +9,7 @@ namespace {
 
 constexpr size_t kHistoryBytes = 256U << 10;
 constexpr size_t kBulkHistoryBytes = 48U << 10;  // more than a file's inline bytes
-constexpr int kBulkRecords = 32;
+constexpr size_t kBulkFactBytes = 16U << 10;     // those of some dozens of files
 constexpr size_t kMaxPlainBytes = 2 * kMaxRecordBytes;
 
 }  // namespace
@@ -34,7 +34,11 @@ void ReplyHistory::Pack(const pb::FetchReply& part, uint64_t digest, pb::FetchRe
   // little of it, and the program that causes them needs the processor.
   const bool rewrites = std::ranges::any_of(
       part.records(), [](const pb::Record& record) { return !record.drops().empty(); });
-  const bool is_bulk = !rewrites && part.records_size() >= kBulkRecords;
+  size_t fact_bytes = 0;
+  for (const pb::Record& record : part.records()) {
+    fact_bytes += record.facts().size();
+  }
+  const bool is_bulk = !rewrites && fact_bytes >= kBulkFactBytes;
   const ByteView base = ByteView(bytes_).substr(
       is_bulk ? bytes_.size() - std::min(bytes_.size(), kBulkHistoryBytes) : 0);
   reply->set_packed(replication::Compress(
