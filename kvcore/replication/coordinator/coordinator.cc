@@ -473,6 +473,9 @@ Task<Coordinator::Answer> Coordinator::QueryNext(Lookup* call) {
   auto sent = peers_->Call(replica, Method::kRead, std::move(body),
                            call->deadline.Limit(options_.attempt_micros));
   const auto answer = co_await Await(std::move(sent), call->request.pk(), call->without);
+  if (answer.status().code() == Code::kReadOnly) {
+    co_return answer.status();  // a read changes nothing, so it is the key that is refused
+  }
   if (!answer.ok()) {  // a read leaves nothing unknown
     call->last = Status::Unavailable(WithCause(answer.status(), call->cause).message());
     co_return std::nullopt;
