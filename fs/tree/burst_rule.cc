@@ -126,7 +126,17 @@ bool BurstRule::AdmitCommit(const CommitItems& commit, Workspace* tree) {
   if (std::ranges::any_of(commit.writers, hides_earlier_change)) {
     return false;
   }
+  // A pin passes to the file that takes its name, so the other machines must see it there.
+  const auto moves_successor = [this](const EntryWrite& write) {
+    return write.entry.has_value() && successors_.contains(write.entry->ino());
+  };
+  if (std::ranges::any_of(commit.entries, moves_successor)) {
+    return false;
+  }
   for (const auto& [ino, writes] : commit.inodes) {
+    if (writes.record.has_value() && writes.record->has_ancestry()) {
+      successors_.insert(ino);
+    }
     const bool is_directory = writes.ref.ino == writes.ref.home;
     if (Is(ino, State::kDeleted) || (writes.record && !IsEverydayRecord(*writes.record)) ||
         !(is_directory ? AdmitDirectory(writes, commit, tree) : AdmitFile(writes, commit, tree))) {

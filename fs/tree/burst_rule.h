@@ -32,6 +32,7 @@ class BurstRule final : public client::BurstRule {
 
   SipHashKey name_key_{};
   std::map<Ino, State> inodes_;
+  std::set<Ino> successors_;           // files that have taken the name of another
   std::set<Ino> touched_directories_;  // whose times the burst has set
 };
 
