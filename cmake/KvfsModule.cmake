@@ -11,7 +11,7 @@
 #   COLD: no filesystem call passes through the code, so it is optimised less.
 #   HOT_TESTS: the tests include models, which need the optimiser.
 # kvfs_test(NAME [HOT] LABEL label [TIMEOUT seconds] SOURCES file... DEPS target...)
-#   A GoogleTest binary that crosses folders.
+#   A GoogleTest binary that crosses folders. The target kvfs_unit_tests builds those labelled "unit".
 # kvfs_compile_as(TARGET product|cold|test|hot_test)
 #   Gives any other target the optimisation and the precompiled headers of that kind of code.
 
@@ -108,6 +108,8 @@ function(kvfs_module name)
   endif()
 endfunction()
 
+add_custom_target(kvfs_unit_tests)
+
 function(kvfs_test name)
   cmake_parse_arguments(ARG "HOT" "LABEL;TIMEOUT" "SOURCES;DEPS" ${ARGN})
   if(NOT ARG_TIMEOUT)
@@ -115,6 +117,9 @@ function(kvfs_test name)
   endif()
   add_executable(${name} ${ARG_SOURCES})
   set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
+  if(ARG_LABEL STREQUAL "unit")
+    add_dependencies(kvfs_unit_tests ${name})
+  endif()
   if(ARG_HOT)
     kvfs_compile_as(${name} hot_test)
   else()
