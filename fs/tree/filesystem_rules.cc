@@ -11,6 +11,7 @@
 #include "fs/tree/burst_rule.h"
 #include "fs/tree/file_chunks.h"
 #include "fs/tree/old_facts.h"
+#include "fs/tree/retraction.h"
 #include "fs/tree/salvage.h"
 #include "fs/tree/translator.h"
 #include "fs/tree/withheld.h"
@@ -48,6 +49,15 @@ void AddSalvage(const pb::FactChanges::OfInode& inode, derive::Workspace* worksp
   if (!facts.inodes().empty()) {
     (*salvage)[inode.ino()] = facts.SerializeAsString();
   }
+}
+
+// For a record that no program has caused, and whose changes thus arrive as another machine's do.
+Result<client::Translation> FinishFollowUp(env::Clock* clock, derive::RecordDraft* draft) {
+  if (clock != nullptr) {
+    draft->deriver().Render();
+    derive::ShowArrivalTimes(WallTime(clock), &draft->workspace());
+  }
+  return draft->Finish();
 }
 
 }  // namespace
@@ -142,11 +152,17 @@ Result<client::Translation> FilesystemRules::Restate(ByteView salvage,
   KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
   derive::RecordDraft draft(tree, name_key, derive::ToProto({record.time, record.dot}));
   derive::Restate(changes, &draft);
-  if (clock_ != nullptr) {
-    draft.deriver().Render();
-    derive::ShowArrivalTimes(WallTime(clock_), &draft.workspace());
-  }
-  return draft.Finish();
+  return FinishFollowUp(clock_, &draft);
+}
+
+Result<client::Translation> FilesystemRules::Retract(ByteView facts, const client::Dot& repeat,
+                                                     const client::RecordId& record,
+                                                     client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(const pb::FactChanges changes, ParseFacts(facts));
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::RecordDraft draft(tree, name_key, derive::ToProto({record.time, record.dot}));
+  derive::Retract(changes, derive::ToProto({.time = 0, .dot = repeat}), &draft);
+  return FinishFollowUp(clock_, &draft);
 }
 
 std::unique_ptr<replication::TreeHistory> FilesystemRules::NewHistory(

@@ -26,6 +26,9 @@ class FilesystemRules : public client::TreeRules {
   Result<client::Salvage> SalvageFor(ByteView facts, client::TreeReader* tree) const override;
   Result<client::Translation> Restate(ByteView salvage, const client::RecordId& record,
                                       client::TreeReader* tree) const override;
+  Result<client::Translation> Retract(ByteView facts, const client::Dot& repeat,
+                                      const client::RecordId& record,
+                                      client::TreeReader* tree) const override;
   std::unique_ptr<replication::TreeHistory> NewHistory(
       replication::TreeHistory::Host host) const override;
   std::unique_ptr<client::CopyFilter> NewCopyFilter() const override;

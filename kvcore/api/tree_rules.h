@@ -129,6 +129,10 @@ class TreeRules {
   // Returns the facts that give one inode back what the tree has lost of its salvage.
   virtual Result<Translation> Restate(ByteView salvage, const RecordId& record,
                                       TreeReader* tree) const = 0;
+  // Returns the facts that take back those of the record `repeat`. The tree has another record
+  // with the same changes.
+  virtual Result<Translation> Retract(ByteView facts, const Dot& repeat, const RecordId& record,
+                                      TreeReader* tree) const = 0;
 
   // Returns the history of a node's items, whether they are derived or not.
   virtual std::unique_ptr<replication::TreeHistory> NewHistory(

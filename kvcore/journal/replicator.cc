@@ -240,7 +240,7 @@ env::BackgroundJob::Spec Replicator::UpkeepSpec() {
   const auto patience = [this] {
     int64_t micros = CanCatchUp() ? env::BackOff(parts_.jobs) : env::kUntilWoken;
     for (const env::JobKind& kind :
-         {kUnstashJob, kRescueJob, kSalvageJob, kFetchJob, kKeepJob, kDropJob}) {
+         {kUnstashJob, kRescueJob, kRetractJob, kSalvageJob, kFetchJob, kKeepJob, kDropJob}) {
       micros = std::min(micros, env::Job(parts_.jobs, kind).Patience());
     }
     return micros;
@@ -273,6 +273,8 @@ Task<env::PassResult> Replicator::RunUpkeep() {
   ReportCatchUp(before, updated);
   const Result<bool> rescued = co_await rescued_.Apply();
   env::Job(parts_.jobs, kRescueJob).ReportPass(rescued, kMaintainMicros);
+  const Result<bool> retracted = co_await DecideLateSeals();
+  env::Job(parts_.jobs, kRetractJob).ReportPass(retracted, kMaintainMicros);
   const Result<bool> restated = co_await RestateSalvage();
   env::Job(parts_.jobs, kSalvageJob).ReportPass(restated, kMaintainMicros);
   const Result<bool> fetched = co_await chunk_fetcher_.FetchMissing();
@@ -286,6 +288,16 @@ Task<env::PassResult> Replicator::RunUpkeep() {
     (void)co_await shared_.Sleep(kMaintainMicros / 4);
   }
   co_return env::PassEnd::kUnreported;  // each step has a line of its own on the board
+}
+
+Task<Result<bool>> Replicator::DecideLateSeals() {
+  const Result<bool> has_decided =
+      co_await journal_.DecideLateSeals(/*only_discards=*/shared_.is_read_only());
+  if (has_decided.ok() && *has_decided) {
+    const Status synced = co_await syncer_.SyncNow();
+    KVFS_CO_RETURN_IF_ERROR(synced);
+  }
+  co_return has_decided;
 }
 
 Task<Result<bool>> Replicator::RestateSalvage() {
@@ -331,7 +343,8 @@ Fill Replicator::fill() const {
   if (mode() != Mode::kLocal || cache_.has_index()) {
     return Fill::kFetching;
   }
-  if (!chunk_fetcher_.is_complete() || journal_.has_salvage() || rescued_.is_pending()) {
+  if (!chunk_fetcher_.is_complete() || journal_.has_salvage() || journal_.has_repeat() ||
+      rescued_.is_pending()) {
     return Fill::kFetching;
   }
   return keeper_.fill();

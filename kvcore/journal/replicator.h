@@ -173,6 +173,7 @@ class Replicator {
   Task<env::PassResult> RunUpkeep();
   env::BackgroundJob::Spec UpkeepSpec();
   // Returns whether the journal had any.
+  Task<Result<bool>> DecideLateSeals();
   Task<Result<bool>> RestateSalvage();
   bool CanCatchUp() const;
   Task<Status> UpdateCompleteness();

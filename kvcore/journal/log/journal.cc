@@ -134,6 +134,7 @@ Status Journal::Load() {
   KVFS_RETURN_IF_ERROR(salvaged->status());
   KVFS_RETURN_IF_ERROR(burst_.Load(store_));
   has_unsealed_ = !burst_.empty();
+  KVFS_ASSIGN_OR_RETURN(late_seals_, LoadLateSeals(store_));
   burst_began_micros_ = parts_.clock->MonotonicMicros();
   ShareOldActors(&extent_);
   // What the assertions below rely on is an error when it comes from the disk.

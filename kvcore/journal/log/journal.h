@@ -14,6 +14,7 @@
 #include "kvcore/env/clock.h"
 #include "kvcore/journal/log/burst.h"
 #include "kvcore/journal/log/journal_state.h"
+#include "kvcore/journal/log/late_seal.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/journal/log/tree_store.h"
 #include "kvcore/versioning/hybrid_clock.h"
@@ -109,6 +110,11 @@ class Journal {
   Task<Status> SealLocked();
   // Seals if the burst changes jobs, which only the tree lists.
   Task<Status> SealJobs();
+  // Whether a late seal has turned out to be a repeat, and has not been taken back yet.
+  bool has_repeat() const;
+  // Forgets the late seals that are decided, and unless it `only_discards` appends the records that
+  // take back the repeats among them. Returns whether there was any. Does not sync.
+  Task<Result<bool>> DecideLateSeals(bool only_discards);
 
   // ---- The tree ----
 
@@ -197,6 +203,11 @@ class Journal {
   Status AddToBurst(const replication::Commit& commit,
                     std::vector<replication::ChunkChange>* chunks,
                     replication::CommitResult* result);
+  std::optional<LateSeal> FirstDecidedSeal() const;
+  // Erases its row, in one batch with the record that takes it back if it `retracts`.
+  Status EndLateSeal(const LateSeal& seal, bool retracts);
+  // Applies `plan` with a record that no commit has caused, and erases the row that asked for it.
+  Status StoreFollowUp(pb::Record record, TreePlan plan, const Bytes& row);
   // The same as FinishRecord(). Requires the write lock.
   Task<Status> FinishLocked();
   // Gives the tree the effects of all records and commits. Requires the write lock.
@@ -257,9 +268,10 @@ class Journal {
   // Otherwise each restart would lengthen all records while a member is away. Guarded by
   // write_lock_.
   std::map<uint64_t, Frontier> stated_;
-  // Changing extent_ requires both this and write_lock_; reading it requires either.
+  // Changing the next two requires both this and write_lock_; reading them requires either.
   mutable std::mutex mutex_;
   Extent extent_;
+  std::vector<LateSeal> late_seals_;
 };
 
 }  // namespace kvfs::journal

@@ -1,10 +1,12 @@
 // Journal: the commits that wait in the burst, and their seal.
+#include <algorithm>
 #include <cassert>
 
 #include "kvcore/journal/log/journal.h"
 #include "kvcore/journal/log/preconditions.h"
 #include "kvcore/journal/log/record_plan.h"
 #include "kvcore/model/messages.h"
+#include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
 
@@ -78,11 +80,16 @@ Task<Status> Journal::SealLocked() {
   assert(is_tree_current() && !is_unfinished() && "whatever changes the tree seals first");
   pb::Record record = NewRecord();
   KVFS_CO_ASSIGN_OR_RETURN(Burst::Seal seal, burst_.PlanSeal(&record));
+  const LateSeal late{.planned = burst_.dot(), .record = DotOf(record)};
+  const bool is_late = late.planned != late.record;
+  if (is_late) {
+    seal.plan.writes.push_back(replication::WriteOf(LateSealKey(late), record.facts()));
+  }
   std::vector<replication::ChunkPut> again;
   uint64_t chunk_bytes = 0;
   for (const pb::Reference& put : record.puts()) {
     // A thin member evicts a chunk once its record is confirmed, so that must be the real one.
-    if (burst_.dot() != DotOf(record)) {
+    if (is_late) {
       again.push_back({.id = IdOf(put), .ref = RefOf(put), .data = std::nullopt});
     }
     if (put.is_new()) {  // it is only for statistics, and the sender reports a damaged chunk
@@ -103,12 +110,62 @@ Task<Status> Journal::SealLocked() {
   const int64_t age_micros = parts_.clock->MonotonicMicros() - burst_began_micros_;
   KVFS_CO_RETURN_IF_ERROR(
       Store(record, &chunks, &seal.plan, {.may_use_reserve = true}, {.age_micros = age_micros}));
+  if (is_late) {
+    const std::lock_guard lock(mutex_);
+    late_seals_.push_back(late);
+  }
   parts_.on_items(seal.plan, 0, &seal.commit);
   has_unsealed_ = false;  // last, so that status counts the commits in one way or the other
   if (seal.queues_drops) {
     NoteDrops();
   }
   co_return Status::Ok();
+}
+
+// ---- Late seals ----
+
+bool Journal::has_repeat() const {
+  const std::lock_guard lock(mutex_);
+  return std::ranges::any_of(
+      late_seals_, [this](const LateSeal& seal) { return Has(extent_.applied, seal.planned); });
+}
+
+// Once its record is settled, this node has all that any member had, so no other seal exists.
+std::optional<LateSeal> Journal::FirstDecidedSeal() const {
+  const std::lock_guard lock(mutex_);
+  const auto found = std::ranges::find_if(late_seals_, [this](const LateSeal& seal) {
+    return Has(extent_.applied, seal.planned) || Has(extent_.floor, seal.record);
+  });
+  return found != late_seals_.end() ? std::optional(*found) : std::nullopt;
+}
+
+Task<Result<bool>> Journal::DecideLateSeals(bool only_discards) {
+  bool has_decided = false;
+  while (const std::optional<LateSeal> seal = FirstDecidedSeal()) {
+    const auto guard = co_await write_lock_.Lock();
+    if (!is_tree_current()) {
+      break;
+    }
+    const Status completed = co_await CompleteTree();
+    KVFS_CO_RETURN_IF_ERROR(completed);
+    const bool retracts = Has(extent_.applied, seal->planned) && !only_discards;
+    KVFS_CO_RETURN_IF_ERROR(EndLateSeal(*seal, retracts));
+    has_decided = true;
+  }
+  co_return has_decided;
+}
+
+Status Journal::EndLateSeal(const LateSeal& seal, bool retracts) {
+  pb::Record record = NewRecord();
+  TreePlan plan;
+  if (retracts) {
+    KVFS_ASSIGN_OR_RETURN(const Bytes facts, store_->Get(LateSealKey(seal)));
+    KVFS_ASSIGN_OR_RETURN(plan, tree_.PlanRetraction(seal.record, facts, &record));
+  }
+  KVFS_RETURN_IF_ERROR(StoreFollowUp(std::move(record), std::move(plan), LateSealKey(seal)));
+  const std::lock_guard lock(mutex_);
+  std::erase(late_seals_, seal);
+  return Status::Ok();
 }
 
 }  // namespace kvfs::journal

@@ -211,10 +211,17 @@ Status Journal::RestateNext(Bytes* key, bool only_discards) {
   *key = Bytes(rows->key());
   pb::Record record = NewRecord();
   KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRestatement(rows->value(), &record));
-  if (only_discards || record.facts().empty()) {
-    return store_->Apply({replication::WriteOf(*key, std::nullopt)}, {}).status();
+  if (only_discards) {
+    record.clear_facts();
   }
-  plan.writes.push_back(replication::WriteOf(*key, std::nullopt));
+  return StoreFollowUp(std::move(record), std::move(plan), *key);
+}
+
+Status Journal::StoreFollowUp(pb::Record record, TreePlan plan, const Bytes& row) {
+  if (record.facts().empty()) {
+    return store_->Apply({replication::WriteOf(row, std::nullopt)}, {}).status();
+  }
+  plan.writes.push_back(replication::WriteOf(row, std::nullopt));
   KVFS_RETURN_IF_ERROR(Measure(0, &record));
   std::vector<replication::ChunkChange> no_chunks;
   KVFS_RETURN_IF_ERROR(Store(record, &no_chunks, &plan, {}, {}));

@@ -10,6 +10,7 @@ namespace kvfs::journal {
 
 // The byte after replication::kJournalSpace.
 enum class Table : char {
+  kLateSeal = 'S',    // the two dots of a LateSeal -> the facts of its record
   kHead = 'a',        // actor -> its last record here
   kBaseItem = 'b',    // pk, ck -> pb::BaseItem
   kDrop = 'd',        // reference, chunk -> pb::PendingDrop

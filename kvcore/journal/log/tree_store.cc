@@ -337,6 +337,12 @@ Result<TreePlan> TreeStore::PlanWrites(const std::vector<client::Txn>& txns, pb:
   const client::RecordId id{{record->actor(), record->counter()}, record->time()};
   Reader reader(this);
   KVFS_ASSIGN_OR_RETURN(client::Translation translation, rules_->Translate(txns, id, &reader));
+  return PlanTranslation(std::move(translation), txns, record, dot_of);
+}
+
+Result<TreePlan> TreeStore::PlanTranslation(client::Translation translation,
+                                            const std::vector<client::Txn>& txns,
+                                            pb::Record* record, const DotOfItem& dot_of) const {
   record->set_facts(std::move(translation.facts));
 
   const Bytes no_value;
@@ -405,8 +411,16 @@ Result<TreePlan> TreeStore::PlanRestatement(ByteView salvage, pb::Record* record
   Reader reader(this);
   const client::RecordId id{DotOf(*record), record->time()};
   KVFS_ASSIGN_OR_RETURN(client::Translation translation, rules_->Restate(salvage, id, &reader));
-  record->set_facts(std::move(translation.facts));
-  return Plan(*record, std::move(translation.effects));
+  return PlanTranslation(std::move(translation), {}, record);
+}
+
+Result<TreePlan> TreeStore::PlanRetraction(const client::Dot& repeat, ByteView facts,
+                                           pb::Record* record) const {
+  Reader reader(this);
+  const client::RecordId id{DotOf(*record), record->time()};
+  KVFS_ASSIGN_OR_RETURN(client::Translation translation,
+                        rules_->Retract(facts, repeat, id, &reader));
+  return PlanTranslation(std::move(translation), {}, record);
 }
 
 Result<TreePlan> TreeStore::PlanRestore(const client::ChunkRef& file, ByteView supplied,

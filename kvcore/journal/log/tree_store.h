@@ -93,6 +93,9 @@ class TreeStore {
   Result<TreePlan> PlanSalvage(const pb::Record& record) const;
   // As PlanCommit(), for the record that states one inode's salvage again.
   Result<TreePlan> PlanRestatement(ByteView salvage, pb::Record* record) const;
+  // The same for the record that takes back the one with that dot and those facts.
+  Result<TreePlan> PlanRetraction(const client::Dot& repeat, ByteView facts,
+                                  pb::Record* record) const;
   // Plans to store a peer's InlineBytes(). `id` is new.
   Result<TreePlan> PlanRestore(const client::ChunkRef& file, ByteView supplied,
                                const client::RecordId& id) const;
@@ -109,6 +112,10 @@ class TreeStore {
 
   Result<versioning::VersionedValue> Read(ByteView pk, ByteView ck) const;
   Status AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* value, pb::Record* record) const;
+  // Adds the translation to `record`, and the plain items of `txns`.
+  Result<TreePlan> PlanTranslation(client::Translation translation,
+                                   const std::vector<client::Txn>& txns, pb::Record* record,
+                                   const DotOfItem& dot_of = {}) const;
   Result<TreePlan> Plan(const pb::Record& record, client::TreeEffects effects,
                         const DotOfItem& dot_of = {}) const;
   Status ImportPlain(client::ItemKey key, const std::vector<client::Sibling>& before,

@@ -16,6 +16,8 @@ inline constexpr env::JobKind kUnstashJob{"journal-unstash", "apply received cha
 inline constexpr env::JobKind kCatchUpJob{"journal-catch-up", "copy the cluster's files"};
 inline constexpr env::JobKind kSalvageJob{"journal-salvage",
                                           "keep files that the other machines have forgotten"};
+inline constexpr env::JobKind kRetractJob{"journal-retract",
+                                          "take back the changes that its restored store repeats"};
 inline constexpr env::JobKind kRescueJob{"journal-rescue",
                                          "apply the unsent changes of its damaged store"};
 inline constexpr env::JobKind kSendJob{"journal-send", "read the changes that it is to send"};

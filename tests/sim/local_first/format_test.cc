@@ -65,6 +65,7 @@ TEST_F(LocalFirst, StoredBurstIsSealedAfterRestart) {
     EXPECT_EQ(Read(machine, "f"), "content");
   }
   EXPECT_EQ(CountKeys(kA, journal::Table::kUnsealed), 0U);
+  EXPECT_TRUE(Within(300 * kSecond, [&] { return CountKeys(kA, journal::Table::kLateSeal) == 0; }));
 }
 
 TEST_F(LocalFirst, StoredNoteOfMissingChunkIsActedOnAfterRestart) {

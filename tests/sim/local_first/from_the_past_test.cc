@@ -20,6 +20,11 @@ class FromThePast : public FiveMachines {
   }
   // The same for a machine that is off, which it starts.
   void CopyDisk(size_t machine) {
+    TakeSnapshot(machine);
+    Boot(machine);
+  }
+  // The same at one instant, for a machine that runs on.
+  void TakeSnapshot(size_t machine) {
     env::FileSystem* const files = nodes_.world().machine(machine).env().files;
     const std::string from = "/disk" + std::to_string(nodes_.losses(machine));
     const std::string to = "/disk" + std::to_string(nodes_.losses(machine) + 1);
@@ -29,7 +34,6 @@ class FromThePast : public FiveMachines {
       const Result<Bytes> content = files->ReadFile(std::string(from).append("/").append(name));
       ASSERT_TRUE(files->WriteFileAtomically(to, name, *content).ok());
     }
-    Boot(machine);
   }
   // Leaves the machine cut off.
   void Restore(size_t machine) {
@@ -131,7 +135,7 @@ TEST_F(FromThePast, RenamesMayArriveBeforeTheRestoredStoreCopiesTheTree) {
   ExpectFilesOnEachAlone();
 }
 
-// The copy seals the same commits again, under another actor.
+// Both stores seal the same commits late, so neither can tell that it repeats the other.
 TEST_F(FromThePast, StoreThatWasCopiedInABurstLosesNothing) {
   Write(kB, "old", "first");
   Reunite({kA, kB});
@@ -165,6 +169,71 @@ TEST_F(FromThePast, StoreThatWasCopiedInABurstLosesNothing) {
     }
   }
 }
+
+// B's disk has a snapshot with a burst, which B has sealed since. A has changed its files.
+class SnapshotInBurst : public FromThePast, public ::testing::WithParamInterface<int64_t> {
+ protected:
+  void SetUp() override {
+    FromThePast::SetUp();
+    Reunite({kA, kB});
+    MakeDirectory(kB, "gone");
+    MakeDirectory(kB, "before");
+    for (const char* const name : {"kept", "edited", "moved", "deleted", "gone/f", "before/f"}) {
+      Write(kB, name, Chunks("b") + name);
+    }
+    ASSERT_TRUE(JournalOf(kB).shared().journal->has_unsealed());
+    TakeSnapshot(kB);
+    Write(kB, "after", "the snapshot");
+    Reunite({kA, kB});
+    Write(kA, "edited", "later");
+    Rename(kA, "moved", "elsewhere");
+    Rename(kA, "before", "since");
+    Remove(kA, "deleted");
+    Remove(kA, "gone/f");
+    ASSERT_EQ(Try(kA, &SimFiles::RemoveDirectory, std::string("gone")), 0);
+    Sleep(GetParam());
+    Restore(kB);
+    Sleep(kSecond);
+    ASSERT_EQ(CountKeys(kB, journal::Table::kLateSeal), 1U);
+  }
+
+  // Checks each machine alone, at once and when all that was deleted is forgotten.
+  void ExpectOnEach(const std::function<void(size_t)>& check) {
+    for (const int64_t pause : {kSecond, kUntilForgotten}) {
+      Reunite({kA, kB});
+      Sleep(pause);
+      Isolate(kA);
+      for (const size_t machine : {kA, kB}) {
+        SCOPED_TRACE(machine);
+        check(machine);
+      }
+    }
+    EXPECT_EQ(CountKeys(kB, journal::Table::kLateSeal), 0U);
+  }
+};
+
+TEST_P(SnapshotInBurst, RestoreBringsNothingBack) {
+  ExpectOnEach([this](size_t machine) {
+    EXPECT_THAT(Names(machine), ElementsAre("after", "edited", "elsewhere", "kept", "since"));
+    EXPECT_EQ(Read(machine, "edited"), "later");
+    EXPECT_TRUE(Read(machine, "kept") == Chunks("b") + "kept");
+    EXPECT_TRUE(Read(machine, "elsewhere") == Chunks("b") + "moved");
+    EXPECT_TRUE(Read(machine, "since/f") == Chunks("b") + "before/f");
+  });
+}
+
+TEST_P(SnapshotInBurst, WorkOnTheRepeatedFilesStays) {
+  Rename(kB, "deleted", "wanted");
+  Write(kB, "gone/new", "offline");
+  ExpectOnEach([this](size_t machine) {
+    EXPECT_TRUE(Read(machine, "wanted") == Chunks("b") + "deleted");
+    EXPECT_EQ(Read(machine, "gone/new"), "offline");
+    EXPECT_TRUE(Read(machine, "gone/f").starts_with("errno"));
+  });
+}
+
+INSTANTIATE_TEST_SUITE_P(BeforeAndAfterForgetting, SnapshotInBurst,
+                         ::testing::Values(int64_t{0}, 300 * kSecond));
 
 TEST_F(FromThePast, RemovedMachineKeepsTheContentOfWhatItRenames) {
   WriteFiles();
