@@ -9,9 +9,15 @@ namespace {
 Status StageChunk(LocalStore* store, ChunkChange* change) {
   // Only a guess: PlanChunk() checks again under the lock.
   KVFS_ASSIGN_OR_RETURN(const bool exists, store->Contains(ChunkDataKey(change->id)));
-  if (!exists) {
-    KVFS_ASSIGN_OR_RETURN(change->staged, store->StageLarge(*change->data));
+  if (exists) {
+    return Status::Ok();
   }
+  Result<Bytes> staged = store->StageLarge(*change->data);
+  // The batch then brings the bytes itself, and only it knows whether they may use the reserve.
+  if (staged.status().code() == Code::kNoSpace) {
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(change->staged, std::move(staged));
   return Status::Ok();
 }
 

@@ -9,8 +9,8 @@
 
 namespace kvfs::replication {
 
-// Sets `staged` in the changes whose bytes the store lacks. UnstageUnused() must follow, also after
-// an error.
+// Sets `staged` in the changes whose bytes the store lacks, as far as they fit without its reserve.
+// UnstageUnused() must follow, also after an error.
 Task<Status> StageChunks(LocalStore* store, env::Scheduler* scheduler,
                          std::vector<ChunkChange>* changes);
 

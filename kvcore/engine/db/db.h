@@ -102,9 +102,13 @@ class Db {
   // called before taking locks that others wait for. kNoSpace, kReadOnly.
   virtual Task<Status> Admit(uint64_t bytes) = 0;
 
+  // kNoSpace unless large values of `bytes` together fit, with the help of the reserve but for its
+  // last quarter.
+  virtual Status CheckRoomInReserve(uint64_t bytes) = 0;
   // Writes a large value into the current blob file: in the kernel when it returns. It belongs to
   // nobody until its pointer is written, which may be done once, under one key.
-  virtual Result<BlobPointer> PutBlob(ByteView value) = 0;
+  // `may_use_reserve` requires that CheckRoomInReserve() has passed it.
+  virtual Result<BlobPointer> PutBlob(ByteView value, bool may_use_reserve = false) = 0;
   // Its pointer will never be written. Without this call the value's space is lost until the store
   // is next opened.
   virtual void ForgetBlob(const BlobPointer& pointer) = 0;

@@ -63,7 +63,8 @@ class DbImpl final : public Db {
   Task<Status> Admit(uint64_t bytes) override;
 
   // db_write.cc
-  Result<BlobPointer> PutBlob(ByteView value) override;
+  Status CheckRoomInReserve(uint64_t bytes) override;
+  Result<BlobPointer> PutBlob(ByteView value, bool may_use_reserve) override;
   void ForgetBlob(const BlobPointer& pointer) override;
   Result<Position> Write(const WriteBatch& batch) override;
   Task<Status> Sync(Position position) override;

@@ -68,8 +68,17 @@ Status DbImpl::CheckWritable(uint64_t bytes, bool may_use_reserve) {
   return room;
 }
 
-Result<BlobPointer> DbImpl::PutBlob(ByteView value) {
-  KVFS_RETURN_IF_ERROR(CheckWritable(value.size(), false));
+Status DbImpl::CheckRoomInReserve(uint64_t bytes) {
+  KVFS_RETURN_IF_ERROR(CheckWritable(bytes, /*may_use_reserve=*/true));
+  std::unique_lock lock(mutex_);
+  const uint64_t own = OwnBytes();
+  const uint64_t promised = MemtableBytes();
+  lock.unlock();
+  return space_.CheckInReserve(bytes, own, promised);
+}
+
+Result<BlobPointer> DbImpl::PutBlob(ByteView value, bool may_use_reserve) {
+  KVFS_RETURN_IF_ERROR(CheckWritable(value.size(), may_use_reserve));
   if (value.size() > kMaxValueBytes) {
     return Status::InvalidArgument("a value of " + std::to_string(value.size()) + " bytes");
   }

@@ -13,6 +13,8 @@ constexpr uint64_t kCreditShare = 16;
 // What a batch takes at most for each of its bytes, and besides: in the log and in memory.
 constexpr uint64_t kCreditPerByte = 2;
 constexpr uint64_t kCreditPerWrite = 128;
+// This part of the reserve takes no large values, so that deleting works however many there are.
+constexpr uint64_t kPartForDeletes = 4;
 }  // namespace
 
 SpaceGuard::SpaceGuard(const Options& options, const env::Env& env, std::string directory,
@@ -73,10 +75,22 @@ Status SpaceGuard::Check(uint64_t bytes, bool may_use_reserve, uint64_t own, uin
   if (may_use_reserve) {
     return Status::Ok();
   }
+  KVFS_ASSIGN_OR_RETURN(const uint64_t left, LeftAfter(bytes, /*kept_part=*/1, own, promised));
+  credit_.store(static_cast<int64_t>(left / kCreditShare), std::memory_order_relaxed);
+  return Status::Ok();
+}
+
+// Gives no credit, which would let other writes into the reserve.
+Status SpaceGuard::CheckInReserve(uint64_t bytes, uint64_t own, uint64_t promised) {
+  return LeftAfter(bytes, kPartForDeletes, own, promised).status();
+}
+
+Result<uint64_t> SpaceGuard::LeftAfter(uint64_t bytes, uint64_t kept_part, uint64_t own,
+                                       uint64_t promised) {
   KVFS_RETURN_IF_ERROR(HoldReserve(own));
   uint64_t left = kMostCredit * kCreditShare;
   if (options_.capacity_bytes != 0) {
-    const uint64_t wanted = own + promised + bytes + CapacityReserve();
+    const uint64_t wanted = own + promised + bytes + CapacityReserve() / kept_part;
     if (wanted > options_.capacity_bytes) {
       DropCredit();
       return Status::NoSpace("the store has reached its capacity of " +
@@ -86,7 +100,7 @@ Status SpaceGuard::Check(uint64_t bytes, bool may_use_reserve, uint64_t own, uin
   }
   if (options_.reserve_bytes != 0) {
     KVFS_ASSIGN_OR_RETURN(const env::SpaceInfo disk, Disk());
-    const uint64_t wanted = options_.reserve_bytes + promised + bytes;
+    const uint64_t wanted = options_.reserve_bytes / kept_part + promised + bytes;
     if (disk.available_bytes < wanted) {
       DropCredit();
       AskDiskAgain();  // space may have come back by the next time
@@ -95,8 +109,7 @@ Status SpaceGuard::Check(uint64_t bytes, bool may_use_reserve, uint64_t own, uin
     }
     left = std::min(left, disk.available_bytes - wanted);
   }
-  credit_.store(static_cast<int64_t>(left / kCreditShare), std::memory_order_relaxed);
-  return Status::Ok();
+  return left;
 }
 
 Result<env::SpaceInfo> SpaceGuard::Space(uint64_t own, uint64_t promised) {

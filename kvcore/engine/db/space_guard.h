@@ -27,6 +27,8 @@ class SpaceGuard {
   // kNoSpace if `bytes` more would touch the reserve. `own`: size of the directory; `promised`:
   // bytes taken in that background work has yet to write.
   Status Check(uint64_t bytes, bool may_use_reserve, uint64_t own, uint64_t promised);
+  // The same for large values that may use the reserve: kNoSpace if they would take its last part.
+  Status CheckInReserve(uint64_t bytes, uint64_t own, uint64_t promised);
   // Whether what the last Check left over covers `bytes` more; a yes uses them up. Takes no lock,
   // so that small writes need not look at everything each time.
   bool TakeCredit(uint64_t bytes);
@@ -43,6 +45,8 @@ class SpaceGuard {
  private:
   Result<env::SpaceInfo> Disk();  // as last asked, less what was written since
   uint64_t CapacityReserve() const;
+  // Returns what is left after `bytes`, if one `kept_part`th of the reserve stays free; kNoSpace.
+  Result<uint64_t> LeftAfter(uint64_t bytes, uint64_t kept_part, uint64_t own, uint64_t promised);
 
   const Options options_;
   const env::Env env_;

@@ -72,5 +72,20 @@ TEST_F(SpaceGuardTest, AFullDiskGivesNone) {
   EXPECT_TRUE(guard.Check(1, true, 0, 0).ok());
 }
 
+TEST_F(SpaceGuardTest, LargeValuesLeaveAQuarterOfTheReserveAndGiveNoCredit) {
+  machine_.files->SetCapacity(machine_.files->UsedBytes() + 4 * kMiB);
+  SpaceGuard of_disk = Make(4 * kMiB, 0);
+  EXPECT_EQ(of_disk.Check(1, false, 0, 0).code(), Code::kNoSpace);
+  EXPECT_EQ(of_disk.CheckInReserve(3 * kMiB + 1, 0, 0).code(), Code::kNoSpace);
+  EXPECT_TRUE(of_disk.CheckInReserve(3 * kMiB, 0, 0).ok());
+  EXPECT_TRUE(of_disk.CheckInReserve(1, 0, 0).ok());
+  EXPECT_FALSE(of_disk.TakeCredit(1));
+
+  machine_.files->SetCapacity(UINT64_MAX);
+  SpaceGuard of_bound = Make(4 * kMiB, 40 * kMiB);
+  EXPECT_TRUE(of_bound.CheckInReserve(3 * kMiB, 36 * kMiB, 0).ok());
+  EXPECT_EQ(of_bound.CheckInReserve(3 * kMiB + 1, 36 * kMiB, 0).code(), Code::kNoSpace);
+}
+
 }  // namespace
 }  // namespace kvfs::engine::testing

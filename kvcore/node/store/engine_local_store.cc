@@ -27,16 +27,12 @@ BlobPointer StagedPointer(ByteView staged) {
   return pointer;
 }
 
-bool GoesIntoTheLog(const std::vector<StoreWrite>& writes,
-                    const replication::ApplyOptions& options) {
-  if (!options.will_sync) {
-    return false;
-  }
+uint64_t LargeBytes(const std::vector<StoreWrite>& writes) {
   uint64_t bytes = 0;
   for (const StoreWrite& write : writes) {
     bytes += write.large.size();
   }
-  return bytes <= kInlineBytes;
+  return bytes;
 }
 
 // At most, to within the rest of a long length.
@@ -136,7 +132,12 @@ void EngineLocalStore::Unstage(ByteView staged) {
 
 Result<replication::Position> EngineLocalStore::Apply(std::vector<StoreWrite> writes,
                                                       const replication::ApplyOptions& options) {
-  const bool inline_large = GoesIntoTheLog(writes, options);
+  const uint64_t large_bytes = LargeBytes(writes);
+  const bool inline_large = options.will_sync && large_bytes <= kInlineBytes;
+  // For all at once: a batch that failed halfway would fill the reserve with garbage.
+  if (options.may_use_reserve && large_bytes > 0) {
+    KVFS_RETURN_IF_ERROR(db_->CheckRoomInReserve(large_bytes));
+  }
   engine::WriteBatch batch;
   batch.Reserve(EncodedBytes(writes, inline_large));
   std::vector<BlobPointer> own;  // blobs written here
@@ -150,7 +151,8 @@ Result<replication::Position> EngineLocalStore::Apply(std::vector<StoreWrite> wr
           if (inline_large) {
             batch.Put(write.key, write.large);
           } else {
-            KVFS_ASSIGN_OR_RETURN(const BlobPointer pointer, db_->PutBlob(write.large));
+            KVFS_ASSIGN_OR_RETURN(const BlobPointer pointer,
+                                  db_->PutBlob(write.large, options.may_use_reserve));
             own.push_back(pointer);
             batch.PutBlob(write.key, pointer);
           }

@@ -77,5 +77,23 @@ TEST_F(EngineLocalStoreTest, WhatIsStagedAndNotPutIsGivenBack) {
   EXPECT_FALSE(IsBlob("a"));
 }
 
+TEST_F(EngineLocalStoreTest, LargeValuesEnterTheReserveAllOrNone) {
+  world_.files().SetCapacity(world_.files().UsedBytes() + engine::Options().reserve_bytes / 4 +
+                             (1u << 20));
+  const Bytes value(400'000, 'v');
+  const auto put = [&](size_t count, bool may_use_reserve) {
+    std::vector<StoreWrite> writes(count);
+    for (size_t i = 0; i < count; ++i) {
+      writes[i] = {.kind = StoreWrite::Kind::kPutLarge, .key = std::to_string(i), .large = value};
+    }
+    return store_->Apply(std::move(writes), {.may_use_reserve = may_use_reserve}).status().code();
+  };
+  EXPECT_EQ(put(1, false), Code::kNoSpace);
+  EXPECT_EQ(put(3, true), Code::kNoSpace);
+  EXPECT_EQ(db_->GetStats().user_bytes_written, 0u);
+  EXPECT_EQ(put(2, true), Code::kOk);
+  EXPECT_TRUE(IsBlob("1"));
+}
+
 }  // namespace
 }  // namespace kvfs::node
