@@ -213,9 +213,21 @@ TEST_F(FileManagerTest, FileShrinksAlthoughItsBufferedBytesNoLongerFit) {
   ASSERT_TRUE(Flush(ref, handle).ok());
   ASSERT_TRUE(bench_.Write(ref, 8 * kChunk, Pattern(kChunk / 2, 1)).ok());
   memory().SetCapacity(memory().bytes());
+  memory().FailApply(Status::NoSpace("the reserve is gone too"));
   ASSERT_EQ(Flush(ref, handle).value(), ENOSPC);
+  memory().FailApply(Status::Ok());
   EXPECT_TRUE(Truncate(ref, kChunk).ok());
   EXPECT_EQ(PublishedSize(ref), kChunk);
+}
+
+TEST_F(FileManagerTest, OnlyBytesThatWereAcceptedBeforeUseTheReserve) {
+  const InodeRef ref = bench_.Create("f");
+  const FileHandle handle = Open(ref);
+  ASSERT_TRUE(bench_.Write(ref, 0, Pattern(8 * kChunk)).ok());
+  memory().SetCapacity(memory().bytes());
+  EXPECT_EQ(Flush(ref, handle).value(), 0);
+  EXPECT_EQ(PublishedSize(ref), 8 * kChunk);
+  EXPECT_EQ(bench_.Write(ref, 8 * kChunk, Pattern(1)).value(), ENOSPC);
 }
 
 TEST_F(FileManagerTest, HolesCostNothing) {

@@ -27,7 +27,15 @@ Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* c
   if (!folded.ok()) {
     co_return folded;
   }
-  const Errno done = co_await publisher_.Publish(state, change, *options, *published);
+  Errno done = co_await publisher_.Publish(state, change, *options, *published);
+  // write(2) has accepted these bytes, and the store may have grown since in ways that no estimate
+  // foresees. The reserve comes second, so that garbage and history give way first.
+  if (done == Errno(ENOSPC) && !options->may_use_reserve && !options_.policy.uses_remote_store) {
+    space_.Expire();  // so that only what is buffered already follows them
+    PublishOptions with_reserve = *options;
+    with_reserve.may_use_reserve = true;
+    done = co_await publisher_.Publish(state, change, with_reserve, *published);
+  }
   if (done != Errno(ENOENT)) {
     co_return done;
   }

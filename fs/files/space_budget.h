@@ -1,6 +1,7 @@
 // SpaceBudget: whether the store has room for bytes that are only buffered yet, so that
 // write(2) can say ENOSPC itself. An estimate, refreshed from the store when half of it
-// is taken, and once a second. Owned by the FileManager; thread-safe.
+// is taken, and once a second. Where it was too high, the bytes go into the store's reserve.
+// Owned by the FileManager; thread-safe.
 #pragma once
 
 #include <atomic>
@@ -24,6 +25,8 @@ class SpaceBudget {
 
   // Takes `bytes` from the estimate. ENOSPC if they do not fit and nothing more can be freed.
   Task<Errno> Take(uint64_t bytes);
+  // Makes the next Take() ask the store.
+  void Expire() { left_.store(-1, std::memory_order_relaxed); }
   // As in FileManager.
   void SetRoomMaker(std::function<Task<bool>(uint64_t)> make_room) {
     make_room_ = std::move(make_room);
