@@ -23,6 +23,7 @@
 #include "kvcore/base/task.h"
 #include "kvcore/api/client.h"
 #include "kvcore/env/env.h"
+#include "kvcore/env/job_board.h"
 
 namespace kvfs::fs {
 
@@ -53,6 +54,7 @@ struct FileManagerOptions {
   uint32_t patch_bytes = 32u << 10;  // of one file at the most; 0 (none) .. 256 KiB
   MountPolicy policy{};
   std::string machine;  // this machine's name, which a shared store records with each content
+  env::JobBoard* jobs = nullptr;  // hears of writes that cannot be committed; may be null
 };
 
 inline constexpr int kHoldsPerGrace = 4;  // so half of it is always left

@@ -12,6 +12,7 @@
 #include "fs/files/publisher.h"
 #include "fs/files/similar_files.h"
 #include "fs/files/space_budget.h"
+#include "fs/files/write_back_report.h"
 #include "kvcore/env/task_set.h"
 
 namespace kvfs::fs {
@@ -139,6 +140,7 @@ class FileManagerImpl final : public FileManager {
   void DropDirty(FileState* state);  // the same; REQUIRES: mutex held
   void UpdateDirtyMark(FileState* state);
   void PostPublish(const Pin& pin);
+  int64_t AgeCheckMicros() const { return options_.max_dirty_micros / 4; }
   void ArmAgeTimer();
   Task<void> PublishAged();
   void ArmQuietTimer(int64_t micros);
@@ -180,6 +182,7 @@ class FileManagerImpl final : public FileManager {
   FileTable files_;
   std::atomic<bool> draft_timer_armed_{false};
   SpaceBudget space_;
+  WriteBackReport write_back_{options_.jobs};
   OrphanReclaimer orphans_;
   DueWork work_;
   SimilarFiles similar_{client_, chunks_.geometry(), &files_};

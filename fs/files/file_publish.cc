@@ -119,6 +119,9 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
   // What is still buffered is tried again; whoever has the file open is told.
   std::lock_guard lock(state->mutex);
   state->SetError(published);
+  if (!state->dirty.empty()) {
+    write_back_.NoteFailure(state->ref.ino, published, AgeCheckMicros());
+  }
   co_return published;
 }
 
@@ -201,6 +204,7 @@ void FileManagerImpl::DropDirty(FileState* state) {
 
 // REQUIRES: state->mutex held, and the state pinned by the caller.
 void FileManagerImpl::UpdateDirtyMark(FileState* state) {
+  write_back_.NoteProgress(state->ref.ino);
   if (state->dirty.empty()) {
     state->dirty_end = 0;
     state->background_publish = false;
@@ -233,7 +237,7 @@ Task<void> FileManagerImpl::PublishSealed(Pin pin) {
 void FileManagerImpl::ArmAgeTimer() {
   // A buffer is published when it has reached half the bound, looked at every quarter.
   if (!timer_armed_.exchange(true)) {
-    background_.PostAfter(options_.max_dirty_micros / 4, env::Priority::kFlush,
+    background_.PostAfter(AgeCheckMicros(), env::Priority::kFlush,
                           [this] { return PublishAged(); });
   }
 }

@@ -16,6 +16,7 @@ namespace {
 FileManagerOptions FileOptions(const VfsOptions& options, MountPolicy policy) {
   FileManagerOptions files = options.files;
   files.policy = policy;
+  files.jobs = files.jobs != nullptr ? files.jobs : options.jobs;
   return files;
 }
 

@@ -354,6 +354,7 @@ class MountServiceImpl final : public MountService {
   Status StartVfs() {
     fs::VfsOptions vfs = ToVfsOptions(options_);
     vfs.jobs = jobs();
+    vfs.files.jobs = jobs();  // also of machine-local files, whose own board nobody shows
     vfs.files.machine = MachineName(options_);
     vfs.mountpoint = places_.mountpoint;
     if (options_.local_first) {

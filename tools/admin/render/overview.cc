@@ -4,6 +4,7 @@
 #include <chrono>
 #include <set>
 #include <utility>
+#include "fs/files/write_back_report.h"
 #include "kvcore/base/plural.h"
 #include "kvcore/ops/job_status.h"
 #include "tools/admin/render/render.h"
@@ -32,8 +33,19 @@ std::string RoughDuration(int64_t seconds) {
                                      : std::to_string(seconds / kDaySeconds) + " days";
 }
 
-std::string StateOfPeer(const admin::JournalPeer& peer, int64_t now_millis) {
+// Such writes are not in the journal, so no peer's progress counts them.
+bool HasUnstoredWrites(const admin::StatusResponse& status) {
+  return std::ranges::any_of(replication::DecodeJobs(status.jobs()), [](const env::JobState& job) {
+    return job.name == fs::kWriteBackJob.name && job.health != env::JobHealth::kOk;
+  });
+}
+
+std::string StateOfPeer(const admin::JournalPeer& peer, bool has_unstored_writes,
+                        int64_t now_millis) {
   std::string lacks = peer.lacks_content() ? "lacks the content of some files" : "";
+  if (has_unstored_writes) {
+    lacks = "lacks the writes that this machine cannot store";
+  }
   if (peer.behind_changes() > 0) {
     lacks = "lacks " + Plural(peer.behind_changes(), "change") + " (" +
             FormatSize(peer.behind_bytes()) + ")";
@@ -143,7 +155,7 @@ void AddMachine(const admin::StatusResponse& status, const admin::NodeStatus& no
     machine.peer = *peer;
     // The stream takes a moment to notice a pause.
     machine.peer.set_is_reachable(peer->is_reachable() && !status.journal().is_paused());
-    machine.state = StateOfPeer(machine.peer, now_millis);
+    machine.state = StateOfPeer(machine.peer, HasUnstoredWrites(status), now_millis);
   } else {
     machine.peer.set_node_id(node.node_id());
     machine.peer.set_is_reachable(node.answers());

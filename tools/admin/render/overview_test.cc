@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "kvcore/model/job_messages.h"
+
 namespace kvfs::tools {
 namespace {
 
@@ -45,6 +47,20 @@ TEST(Overview, TimeLeftFollowsFromTheRate) {
   server.set_bytes_per_second(3);
   EXPECT_EQ(OverviewOf(LaptopWithServer(server), 0).machines.at(0).state,
             "lacks 2 changes (900 B), 3 B/s, 5 min left");
+}
+
+TEST(Overview, NoMachineIsUpToDateWhileWritesCannotBeStored) {
+  admin::JournalPeer server;
+  server.set_is_reachable(true);
+  admin::StatusResponse status = LaptopWithServer(server);
+  env::JobState job;
+  job.name = "write-back";
+  *status.mutable_jobs() = replication::EncodeJobs({job});
+  EXPECT_EQ(OverviewOf(status, 0).machines.at(0).state, "up to date");
+  job.health = env::JobHealth::kFailing;
+  *status.mutable_jobs() = replication::EncodeJobs({job});
+  EXPECT_EQ(OverviewOf(status, 0).machines.at(0).state,
+            "lacks the writes that this machine cannot store");
 }
 
 TEST(Overview, NamesTheFileInTransit) {
