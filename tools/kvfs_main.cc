@@ -77,12 +77,13 @@ Exit codes: 0 success, 1 failure.)";
 
 constexpr char kUmountFooter[] =
     R"(The command returns when the daemon has flushed all data and exited. If
-the mount is in use, it fails and lists the processes that use it. For a
-local_first mount it reports the changes that other machines still lack.
+the mount is in use, it fails and lists the processes that use it. It also
+fails if buffered writes cannot be stored. For a local_first mount it
+reports the changes that other machines still lack.
 
 With --force, those processes get errors, and the daemon is killed if it
-has not finished flushing after 10 seconds. Writes to files that were
-neither closed nor synced may be lost.
+has not finished flushing after 10 seconds. Writes that no successful
+close or fsync has followed may be lost.
 
 Exit codes: 0 success, 1 failure.)";
 

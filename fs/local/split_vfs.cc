@@ -92,6 +92,15 @@ Task<Errno> SplitVfsImpl::WhileStill(std::function<Task<Errno>()> work) {
   co_return co_await shared_->WhileStill(std::move(work));
 }
 
+Task<Errno> SplitVfsImpl::WriteBack() {
+  const Errno shared = co_await shared_->WriteBack();
+  Vfs* const local = shadows_.vfs();
+  if (!shared.ok() || local == nullptr) {
+    co_return shared;
+  }
+  co_return co_await local->WriteBack();
+}
+
 Task<void> SplitVfsImpl::ForgetName(Ino directory, Bytes name) {
   NoteName(directory, name);
   return shared_->ForgetName(directory, std::move(name));

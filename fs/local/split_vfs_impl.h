@@ -133,6 +133,7 @@ class SplitVfsImpl final : public SplitVfs {
   void SetKernelCache(KernelCache* kernel) override;
   void SetEchoSink(EchoSink* sink) override { shared_->SetEchoSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
+  Task<Errno> WriteBack() override;
   Task<Errno> FinishDrafts() override { return shared_->FinishDrafts(); }
   Task<void> ForgetName(Ino directory, Bytes name) override;
   Quotas* quotas() override { return shared_->quotas(); }

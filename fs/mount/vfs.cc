@@ -366,6 +366,11 @@ Task<Errno> VfsImpl::WhileStill(std::function<Task<Errno>()> work) {
   co_return done;
 }
 
+Task<Errno> VfsImpl::WriteBack() {
+  const Errno published = co_await files_->PublishAll();
+  co_return files_->HasDirtyBytes() ? published : Errno();
+}
+
 Task<Errno> VfsImpl::RunWorkNow() {
   while (true) {
     auto more = co_await RunDueWork(/*is_forced=*/true);

@@ -228,6 +228,8 @@ class Vfs {
   // the store: whoever writes waits. `work` uses the client that Create was given, not this.
   // The kernel's dirty pages count as buffered, so the handler of a request must not call it.
   virtual Task<Errno> WhileStill(std::function<Task<Errno>()> work) = 0;
+  // Commits the buffered writes. Fails only if some remain, which Stop() would then lose.
+  virtual Task<Errno> WriteBack() = 0;
   // Lets the other local-first machines show the files that are still being overwritten.
   virtual Task<Errno> FinishDrafts() = 0;
   // Somebody has put a name into the directory, or taken it away, not by way of this. Returns when

@@ -127,6 +127,7 @@ class VfsImpl final : public Vfs {
   void SetKernelCache(KernelCache* kernel) override { kernel_.Attach(kernel); }
   void SetEchoSink(EchoSink* sink) override { events_.SetSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
+  Task<Errno> WriteBack() override;
   Task<Errno> FinishDrafts() override { return files_->FinishDrafts(); }
   Task<void> ForgetName(Ino directory, Bytes name) override {
     return kernel_.ForgetName(directory, std::move(name));

@@ -61,6 +61,7 @@ std::string PresentMountPoint(const std::string& data_directory, const RunRecord
 // Makes the daemon mount again with the settings. Requires the lock of RequestRemount().
 Status DetachForRemount(const std::string& data_directory, RunRecord* daemon) {
   daemon->mountpoint = PresentMountPoint(data_directory, *daemon);
+  KVFS_RETURN_IF_ERROR(WriteBack(data_directory, daemon->mountpoint));
   KVFS_RETURN_IF_ERROR(SetRemountPlace(data_directory, daemon->mountpoint));
   KVFS_RETURN_IF_ERROR(
       Detach(daemon->mountpoint)

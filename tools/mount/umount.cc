@@ -18,6 +18,7 @@
 #include "fs/fuse/kernel/mount_api.h"
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/admin/commands/files/sync_command.h"
+#include "tools/admin/connect/ask.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/os/holders.h"
 #include "tools/common/os/mounts.h"
@@ -241,6 +242,21 @@ std::string DataDirectoryOf(const MountEntry& mount) {
 
 }  // namespace
 
+Status WriteBack(const std::string& data_directory, const std::string& mountpoint) {
+  ops::AdminRequest request;
+  request.mutable_write_back();
+  const Result<ops::AdminResponse> response = Ask(data_directory, request);
+  // A daemon of another release cannot be asked, and unmounting is the way to replace it.
+  if (!response.ok() || response->write_back().error().empty()) {
+    return Status::Ok();
+  }
+  return Status::IoError(
+      mountpoint + " stays mounted, because buffered writes cannot be stored: " +
+      response->write_back().error() +
+      "\nRemove the cause and try again, or copy the files that were written last elsewhere."
+      "\nTo unmount and lose these writes: kvfs umount --force " + ShellWord(mountpoint));
+}
+
 Status Detach(const std::string& mountpoint) {
   [[maybe_unused]] const int left = chdir("/");
   // The daemon itself uses the mount for a moment to follow a moved directory or raise an event.
@@ -292,9 +308,11 @@ Status Umount(const std::string& mountpoint, const UmountOptions& options) {
     mount->source = DataDirectoryOf(*mount);
   }
   const auto record = ReadRunRecord(mount->source);
-  const std::string unsent = !options.force && record.has_value() && record->DaemonLives()
-                                 ? DescribeUnsentChanges(mount->source)
-                                 : "";
+  std::string unsent;
+  if (!options.force && record.has_value() && record->DaemonLives()) {
+    KVFS_RETURN_IF_ERROR(WriteBack(mount->source, mount->mountpoint));
+    unsent = DescribeUnsentChanges(mount->source);
+  }
   Status status = options.force ? UmountForcibly(*mount, record, options)
                                 : UmountGently(*mount, record, options);
   if (status.ok() && !unsent.empty() && !options.is_remount) {

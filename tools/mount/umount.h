@@ -18,6 +18,8 @@ struct UmountOptions {
   int64_t force_deadline_millis = 10'000;
 };
 
+// Makes the daemon commit its buffered writes. kIoError if it cannot, so that its end would lose them.
+Status WriteBack(const std::string& data_directory, const std::string& mountpoint);
 // Unmounts without waiting for the daemon, and moves this process to the root directory.
 // Fails like Umount().
 Status Detach(const std::string& mountpoint);
@@ -25,7 +27,7 @@ Status Detach(const std::string& mountpoint);
 void TellDetached(const RunRecord& daemon);
 bool IsMounted(const std::string& mountpoint);
 
-// kBusy names the processes that use the mount.
+// kBusy names the processes that use the mount. Without `force` it also fails like WriteBack().
 Status Umount(const std::string& mountpoint, const UmountOptions& options);
 
 }  // namespace kvfs::tools

@@ -52,6 +52,7 @@
 #include "tools/mount_daemon/admin/vault_admin.h"
 #include "tools/mount_daemon/admin/local_admin.h"
 #include "tools/mount_daemon/admin/still_tree_admin.h"
+#include "tools/mount_daemon/admin/write_back_admin.h"
 #include "tools/mount_daemon/allocator.h"
 #include "tools/mount_daemon/content_repair.h"
 #include "tools/mount_daemon/damage_client.h"
@@ -477,6 +478,7 @@ class MountServiceImpl final : public MountService {
     }
     admin_.Register(ops::AdminCommand::kActivity,
                     &activity_admin_.emplace(env_.env().scheduler, jobs()));
+    admin_.Register(ops::AdminCommand::kWriteBack, &write_back_admin_.emplace(vfs_.get()));
     filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
                               store_admin_.has_value() ? &*store_admin_ : nullptr,
                               options_.fuse.ids);
@@ -726,6 +728,7 @@ class MountServiceImpl final : public MountService {
   std::optional<VaultAdmin> vault_admin_;
   std::optional<TunnelAdmin> tunnel_admin_;
   std::optional<ActivityAdmin> activity_admin_;
+  std::optional<WriteBackAdmin> write_back_admin_;
   std::optional<CacheAdmin> cache_admin_;
   std::optional<LocalAdmin> local_admin_;
   std::optional<VerifyAdmin> verify_admin_;
