@@ -11,14 +11,14 @@ namespace kvfs::tools {
 
 struct UmountOptions {
   bool force = false;
-  bool is_remount = false;  // a mount follows, so neither --force nor unsent changes are mentioned
+  bool is_remount = false;  // a mount follows: no word of unsent changes, or of --force if busy
   // How long a daemon may take to drain before the command gives up waiting (the daemon goes on);
   // with `force`: before it is killed.
   int64_t deadline_millis = 300'000;
   int64_t force_deadline_millis = 10'000;
 };
 
-// Makes the daemon commit its buffered writes. kIoError if it cannot, so that its end would lose them.
+// Makes the daemon commit its buffered writes. kIoError if it cannot, and its end would lose them.
 Status WriteBack(const std::string& data_directory, const std::string& mountpoint);
 // Unmounts without waiting for the daemon, and moves this process to the root directory.
 // Fails like Umount().
