@@ -3,15 +3,18 @@
 import errno
 import os
 import shutil
+import signal
+import time
 import unittest
+from unittest import mock
 
 import harness
-from harness import Image, Mount, run, wait_for
+from harness import Image, Mount, binary, run, wait_for
 
 MIB = 1 << 20
 
 
-class DiskFull(unittest.TestCase):
+class OnSmallDisk(unittest.TestCase):
     def setUp(self):
         self.base = harness.make_base()
         self.addCleanup(harness.tear_down, self.base)
@@ -82,6 +85,18 @@ class DiskFull(unittest.TestCase):
         if not harness.LOCAL:
             self.assertEqual(self.mount.pid(), self.pid)
 
+    def fill_from_outside(self):
+        """Takes every free block of the disk, as another program would."""
+        with open(os.path.join(self.base, "disk/other"), "ab", buffering=0) as file:
+            for size in 16 * MIB, MIB, 4096, 1024:
+                os.fsync(file.fileno())  # ext4 hands out freed blocks only after a commit
+                with self.assertRaises(OSError) as full:
+                    while True:
+                        os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
+                self.assertEqual(full.exception.errno, errno.ENOSPC)
+
+
+class DiskFull(OnSmallDisk):
     def test_full_of_data(self):
         self.start_on_disk(600)
         failed = self.fill("f", MIB, 700)
@@ -134,16 +149,6 @@ class DiskFull(unittest.TestCase):
         wait_for("space to come back", lambda: self.put("large", 60 * MIB) is None, 90)
         self.check_content()
 
-    def fill_from_outside(self):
-        """Takes every free block of the disk, as another program would."""
-        with open(os.path.join(self.base, "disk/other"), "ab", buffering=0) as file:
-            for size in 16 * MIB, MIB, 4096, 1024:
-                os.fsync(file.fileno())  # ext4 hands out freed blocks only after a commit
-                with self.assertRaises(OSError) as full:
-                    while True:
-                        os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
-                self.assertEqual(full.exception.errno, errno.ENOSPC)
-
     def delete_for_space(self, name):
         self.remove([name])
         wait_for(f"the space of {name}", lambda: shutil.disk_usage(self.mount.data).free > 15 * MIB, 60)
@@ -192,6 +197,75 @@ class DiskFull(unittest.TestCase):
         wait_for("space to come back", lambda: self.put("again", 40 * MIB) is None, 60)
         self.check_content()
         self.still_the_same_daemon()
+
+
+@unittest.skipIf(harness.LOCAL, "the buffers of kvfs")
+class AcceptedWrites(OnSmallDisk):
+    def setUp(self):
+        super().setUp()
+        self.disk = os.path.join(self.base, "disk")
+        os.mkdir(self.disk)
+        run(["mount", "-t", "tmpfs", "-o", "size=120M", "tmpfs", self.disk])
+        self.start(os.path.join(self.disk, "data"))
+
+    def kvfs(self, command):
+        done = run([binary("kvfs"), command, self.mount.path], cwd="/", check=False)
+        return done.returncode, " ".join(done.stdout.split())
+
+    def test_close_succeeds_on_a_disk_that_kvfs_has_filled(self):
+        for mib, size in (133, 100_000), (146, 3 * MIB), (159, 700_000), (172, 20_000):
+            error, step = self.fill(f"{size}.", size, 5000)
+            self.assertEqual(error, errno.ENOSPC)
+            self.assertIn(step, ("open", "write"))
+            self.assertNotIn("buffered writes", self.kvfs("status")[1])
+            run(["mount", "-o", f"remount,size={mib}M", self.disk])
+            time.sleep(1.1)  # until the daemon asks the disk again
+        self.mount.remount()
+        self.check_content()
+
+    def fail_to_close(self, data):
+        """Fills the disk between write and close. False if the daemon has committed before that."""
+        fd = os.open(self.path("f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+        self.assertEqual(os.write(fd, data), len(data))
+        os.kill(self.pid, signal.SIGSTOP)
+        try:
+            self.fill_from_outside()
+            time.sleep(1.1)  # until the daemon asks the disk again
+        finally:
+            os.kill(self.pid, signal.SIGCONT)
+        try:
+            os.close(fd)
+        except OSError as failure:
+            self.assertEqual(failure.errno, errno.ENOSPC)
+            self.content["f"] = data
+            return True
+        os.unlink(os.path.join(self.disk, "other"))
+        time.sleep(1.1)
+        return False
+
+    def test_umount_refuses_while_another_program_keeps_the_disk_full(self):
+        wait_for("a failed close", lambda: self.fail_to_close(os.urandom(MIB)), 60)
+        wait_for("the warning", lambda: "cannot store buffered writes" in self.kvfs("status")[1])
+        code, said = self.kvfs("status")
+        self.assertNotEqual(code, 0)
+        self.assertNotIn("up to date", said)
+        code, said = self.kvfs("umount")
+        self.assertEqual(code, 1)
+        self.assertIn("No space left on device", said)
+        self.assertIn("kvfs umount --force", said)
+        self.check_content()
+
+        os.unlink(os.path.join(self.disk, "other"))
+        self.mount.remount()
+        self.check_content()
+
+
+class AcceptedWritesLocalFirst(AcceptedWrites):
+    def setUp(self):
+        patch = mock.patch.object(harness, "LOCAL_FIRST", True)
+        patch.start()
+        self.addCleanup(patch.stop)
+        super().setUp()
 
 
 if __name__ == "__main__":

@@ -80,6 +80,7 @@ TEST_F(EngineLocalStoreTest, WhatIsStagedAndNotPutIsGivenBack) {
 TEST_F(EngineLocalStoreTest, LargeValuesEnterTheReserveAllOrNone) {
   world_.files().SetCapacity(world_.files().UsedBytes() + engine::Options().reserve_bytes / 4 +
                              (1u << 20));
+  world_.RunFor(2'000'000);  // until the engine asks the disk again
   const Bytes value(400'000, 'v');
   const auto put = [&](size_t count, bool may_use_reserve) {
     std::vector<StoreWrite> writes(count);
