@@ -27,7 +27,15 @@ Task<Errno> FileManagerImpl::TryPublish(FileState* state, const ContentChange* c
   if (!folded.ok()) {
     co_return folded;
   }
-  const Errno done = co_await publisher_.Publish(state, change, *options, *published);
+  Errno done = co_await publisher_.Publish(state, change, *options, *published);
+  // write(2) has accepted these bytes, and the store may have grown since in ways that no estimate
+  // foresees. The reserve comes second, so that garbage and history give way first.
+  if (done == Errno(ENOSPC) && !options->may_use_reserve && !options_.policy.uses_remote_store) {
+    space_.Expire();  // so that only what is buffered already follows them
+    PublishOptions with_reserve = *options;
+    with_reserve.may_use_reserve = true;
+    done = co_await publisher_.Publish(state, change, with_reserve, *published);
+  }
   if (done != Errno(ENOENT)) {
     co_return done;
   }
@@ -111,6 +119,9 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
   // What is still buffered is tried again; whoever has the file open is told.
   std::lock_guard lock(state->mutex);
   state->SetError(published);
+  if (!state->dirty.empty()) {
+    write_back_.NoteFailure(state->ref.ino, published, AgeCheckMicros());
+  }
   co_return published;
 }
 
@@ -193,6 +204,7 @@ void FileManagerImpl::DropDirty(FileState* state) {
 
 // REQUIRES: state->mutex held, and the state pinned by the caller.
 void FileManagerImpl::UpdateDirtyMark(FileState* state) {
+  write_back_.NoteProgress(state->ref.ino);
   if (state->dirty.empty()) {
     state->dirty_end = 0;
     state->background_publish = false;
@@ -225,7 +237,7 @@ Task<void> FileManagerImpl::PublishSealed(Pin pin) {
 void FileManagerImpl::ArmAgeTimer() {
   // A buffer is published when it has reached half the bound, looked at every quarter.
   if (!timer_armed_.exchange(true)) {
-    background_.PostAfter(options_.max_dirty_micros / 4, env::Priority::kFlush,
+    background_.PostAfter(AgeCheckMicros(), env::Priority::kFlush,
                           [this] { return PublishAged(); });
   }
 }

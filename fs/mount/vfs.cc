@@ -16,6 +16,7 @@ namespace {
 FileManagerOptions FileOptions(const VfsOptions& options, MountPolicy policy) {
   FileManagerOptions files = options.files;
   files.policy = policy;
+  files.jobs = files.jobs != nullptr ? files.jobs : options.jobs;
   return files;
 }
 
@@ -363,6 +364,11 @@ Task<Errno> VfsImpl::WhileStill(std::function<Task<Errno>()> work) {
   const Errno done = co_await work();
   gate_.Open();
   co_return done;
+}
+
+Task<Errno> VfsImpl::WriteBack() {
+  const Errno published = co_await files_->PublishAll();
+  co_return files_->HasDirtyBytes() ? published : Errno();
 }
 
 Task<Errno> VfsImpl::RunWorkNow() {
