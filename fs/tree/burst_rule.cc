@@ -126,17 +126,15 @@ bool BurstRule::AdmitCommit(const CommitItems& commit, Workspace* tree) {
   if (std::ranges::any_of(commit.writers, hides_earlier_change)) {
     return false;
   }
-  // A pin passes to the file that takes its name, so the other machines must see it there.
+  // A pin passes to the inode that takes its name, so the other machines must see it there.
   const auto moves_successor = [this](const EntryWrite& write) {
     return write.entry.has_value() && successors_.contains(write.entry->ino());
   };
   if (std::ranges::any_of(commit.entries, moves_successor)) {
     return false;
   }
+  NoteSuccessors(commit, tree);
   for (const auto& [ino, writes] : commit.inodes) {
-    if (writes.record.has_value() && writes.record->has_ancestry()) {
-      successors_.insert(ino);
-    }
     const bool is_directory = writes.ref.ino == writes.ref.home;
     if (Is(ino, State::kDeleted) || (writes.record && !IsEverydayRecord(*writes.record)) ||
         !(is_directory ? AdmitDirectory(writes, commit, tree) : AdmitFile(writes, commit, tree))) {
@@ -152,6 +150,21 @@ bool BurstRule::AdmitCommit(const CommitItems& commit, Workspace* tree) {
   };
   return std::ranges::all_of(commit.writers, is_admitted) &&
          std::ranges::none_of(commit.entries, names_known_inode);
+}
+
+void BurstRule::NoteSuccessors(const CommitItems& commit, Workspace* tree) {
+  for (const EntryWrite& write : commit.entries) {
+    if (write.entry.has_value() && !Is(write.directory, State::kNew) &&
+        tree->ItemBefore(ItemOf(write.directory, write.ck)).has_value()) {
+      successors_.insert(write.entry->ino());
+    }
+  }
+  // The tree lacks a name that an earlier record has vacated, but a file knows its predecessor.
+  for (const auto& [ino, writes] : commit.inodes) {
+    if (writes.record.has_value() && writes.record->has_ancestry()) {
+      successors_.insert(ino);
+    }
+  }
 }
 
 bool BurstRule::AdmitNew(const InodeWrites& writes, const CommitItems& commit) {

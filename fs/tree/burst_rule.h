@@ -21,6 +21,7 @@ class BurstRule final : public client::BurstRule {
   enum class State : uint8_t { kNew, kChanged, kDeleted };
 
   bool AdmitCommit(const CommitItems& commit, Workspace* tree);
+  void NoteSuccessors(const CommitItems& commit, Workspace* tree);
   bool AdmitFile(const InodeWrites& writes, const CommitItems& commit, Workspace* tree);
   bool AdmitDirectory(const InodeWrites& writes, const CommitItems& commit, Workspace* tree);
   // For an inode that neither the tree nor the burst has.
@@ -32,7 +33,7 @@ class BurstRule final : public client::BurstRule {
 
   SipHashKey name_key_{};
   std::map<Ino, State> inodes_;
-  std::set<Ino> successors_;           // files that have taken the name of another
+  std::set<Ino> successors_;           // inodes that have taken the name of another
   std::set<Ino> touched_directories_;  // whose times the burst has set
 };
 

@@ -82,6 +82,44 @@ TEST_F(Bursts, NewNameOfAKnownInodeDoesNotJoin) {
   EXPECT_FALSE(Joins([](auto& side) { return side.Rename("/d/x", "/d/y"); }));
 }
 
+TEST_F(Bursts, NewInodeChangesItsNameFreely) {
+  EXPECT_TRUE(Joins([](auto& side) { return side.Rmdir("/d/x"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Mkdir("/d/new"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Rename("/d/new", "/d/newer"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Rename("/d/newer", "/d/newest"); }));
+}
+
+TEST_F(Bursts, RenameOfAFileThatHasReplacedAnotherDoesNotJoin) {
+  EXPECT_TRUE(Joins([](auto& side) { return side.Save("/g", "saved"); }));
+  EXPECT_FALSE(Joins([](auto& side) { return side.Rename("/g", "/h"); }));
+}
+
+TEST_F(Bursts, RenameOfAFileWhosePredecessorWasMovedAsideDoesNotJoin) {
+  EXPECT_FALSE(Joins([](auto& side) { return side.Rename("/g", "/old"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Write("/g", "new"); }));
+  EXPECT_FALSE(Joins([](auto& side) { return side.Rename("/g", "/h"); }));
+}
+
+TEST_F(Bursts, RenameOfADirectoryThatWasMadeAnewDoesNotJoin) {
+  EXPECT_TRUE(Joins([](auto& side) { return side.Rmdir("/d/x"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Mkdir("/d/x"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Write("/d/x/a", "a"); }));
+  EXPECT_FALSE(Joins([](auto& side) { return side.Rename("/d/x", "/d/y"); }));
+  SealAndExpect({{"/d/f", "f"}, {"/d/y/a", "a"}, {"/g", "g"}});
+}
+
+TEST_F(Bursts, RenameOfADirectoryThatHasReplacedAnotherDoesNotJoin) {
+  EXPECT_TRUE(Joins([](auto& side) { return side.Mkdir("/d/new"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Rename("/d/new", "/d/x"); }));
+  EXPECT_FALSE(Joins([](auto& side) { return side.Rename("/d/x", "/d/y"); }));
+}
+
+TEST_F(Bursts, RenameOfAFileThatHasTheNameOfADirectoryDoesNotJoin) {
+  EXPECT_TRUE(Joins([](auto& side) { return side.Rmdir("/d/x"); }));
+  EXPECT_TRUE(Joins([](auto& side) { return side.Write("/d/x", "x"); }));
+  EXPECT_FALSE(Joins([](auto& side) { return side.Rename("/d/x", "/d/y"); }));
+}
+
 TEST_F(Bursts, FileWithTwoNamesDoesNotJoin) {
   late()->Write("/new", "new");
   EXPECT_FALSE(Joins([](auto& side) { return side.Link("/new", "/link"); }));
