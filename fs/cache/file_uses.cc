@@ -199,7 +199,11 @@ void FileUses::FollowOwn(const TreeEdits& edits, const client::Commit& commit) {
 
 Status FileUses::FollowForeign(const TreeEdits& edits, std::vector<InodeRef>* to_fetch) {
   for (const pb::Inode& file : edits.files) {
-    KVFS_RETURN_IF_ERROR(KeepIfWhole(file));
+    // Content that has come for a pin is no use of the file. A temporary file would otherwise leave
+    // its name kept, and the next save of any other file would be fetched.
+    if (!cache_->IsIncoming({file.home(), file.ino()})) {
+      KVFS_RETURN_IF_ERROR(KeepIfWhole(file));
+    }
   }
   PassOn(edits, /*passes_keeping=*/true);
   for (const pb::Inode& file : edits.files) {

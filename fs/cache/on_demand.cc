@@ -63,7 +63,8 @@ OnDemand::OnDemand(Parts parts)
               .on_commit = std::bind_front(&OnDemand::OnCommit, this),
               .on_lost =
                   [this](client::ContentCache::File file) { losses_.Check({file.ino, file.home}); },
-              .is_deleted = std::bind_front(&IsDeleted, cache_)},
+              .is_deleted = std::bind_front(&IsDeleted, cache_),
+              .new_forecast = [this] { return pins_.NewForecast(); }},
       job_(parts_.env.scheduler, parts_.jobs,
            {.kind = kSaveUsesJob,
             .pass = [this] { return Save(); },

@@ -1,6 +1,6 @@
 #include "fs/cache/pin_set.h"
 
-#include "fs/model/keys.h"
+#include "fs/cache/pin_forecast.h"
 #include "fs/names/paths.h"
 #include "kvcore/api/local_replica.h"
 #include "kvcore/env/job_board.h"
@@ -11,7 +11,9 @@ PinSet::PinSet(client::Client* client, env::Env env)
     : client_(client),
       cache_(client->local_replica()->cache()),
       env_(env),
-      saving_(env.scheduler) {}
+      saving_(env.scheduler),
+      coverage_(std::make_shared<const PinIndex>(pb::Pins()),
+                [this](InodeRef ref) { return ReadLocalLinks(cache_, ref); }) {}
 
 Status PinSet::Load() {
   KVFS_ASSIGN_OR_RETURN(const Bytes stored, cache_->LoadPins());
@@ -26,15 +28,7 @@ Status PinSet::Load() {
 
 void PinSet::Reindex() {
   AssignFamilies(&pins_);
-  inodes_.clear();
-  names_.clear();
-  for (const pb::Pin& pin : pins_.pins()) {
-    inodes_.insert(pin.ino());
-    names_.emplace(pin.parent(), pin.name());
-  }
-  inodes_.erase(0);
-  directories_ = {};
-  ++version_;
+  coverage_.SetPins(pins_);
   ++changes_;
   is_saved_ = false;
 }
@@ -71,10 +65,7 @@ Task<Status> PinSet::Save() {
 
 bool PinSet::Follow(const std::vector<NameChange>& names) {
   const std::lock_guard lock(mutex_);
-  const auto concerns_pin = [&](const NameChange& change) {
-    return inodes_.contains(change.inode.ino) || names_.contains({change.parent, change.name});
-  };
-  if (std::ranges::none_of(names, concerns_pin)) {
+  if (!coverage_.index()->IsConcernedBy(names)) {
     return false;
   }
   FollowNames(names, &pins_);
@@ -104,7 +95,8 @@ Task<Status> PinSet::Inspect(pb::Pin* pin, std::vector<NameChange>* names) {
   }
   const InodeRef holder = named.ok() ? named->ref : InodeRef();
   if (const InodeRef own{pin->ino(), pin->home()}; own.ino != 0 && own != holder) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto links, co_await LinksOf(own, /*or_last=*/true));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto links,
+                             co_await ReadLocalLinks(cache_, own, /*or_last=*/true));
     if (links.has_value() && !links->empty() &&
         (links->front().parent() != pin->parent() || links->front().name() != pin->name())) {
       names->push_back({links->front().parent(), links->front().name(), own});
@@ -152,97 +144,12 @@ pb::Pins PinSet::Get() const {
   return pins_;
 }
 
-bool PinSet::empty() const {
-  const std::lock_guard lock(mutex_);
-  return names_.empty();
-}
-
-void PinSet::ForgetDirectories() {
-  const std::lock_guard lock(mutex_);
-  directories_ = {};
-  ++version_;
-}
-
-bool PinSet::HasPin(Ino ino, const pb::Link& link) const {
-  const std::lock_guard lock(mutex_);
-  return inodes_.contains(ino) || names_.contains({link.parent(), link.name()});
-}
-
-Task<Result<std::optional<std::vector<pb::Link>>>> PinSet::LinksOf(InodeRef ref, bool or_last) {
-  constexpr uint32_t kMaxLinksSeen = 10'000;
-  const client::ItemKey key = keys::RecordItem(ref);
-  KVFS_CO_ASSIGN_OR_RETURN(auto page, co_await cache_->ScanLocal(key.pk, key.ck, key.ck + '\0', 1));
-  std::optional<std::vector<pb::Link>> links;
-  if (page.items.empty()) {
-    co_return links;
+std::unique_ptr<client::ContentCache::Forecast> PinSet::NewForecast() const {
+  std::shared_ptr<const PinIndex> index = coverage_.index();
+  if (index->empty()) {
+    return nullptr;
   }
-  links.emplace();
-  KVFS_CO_ASSIGN_OR_RETURN(const pb::Inode record, DecodeInode(page.items[0].value()));
-  if (record.has_sole_link()) {
-    links->push_back(record.sole_link());
-  } else if (record.nlink() > 0) {
-    const Bytes prefix = keys::LinkPrefix(ref.ino);
-    KVFS_CO_ASSIGN_OR_RETURN(
-        page, co_await cache_->ScanLocal(key.pk, prefix, keys::PrefixEnd(prefix), kMaxLinksSeen));
-    for (const client::Item& item : page.items) {
-      KVFS_CO_ASSIGN_OR_RETURN(links->emplace_back(), DecodeLink(item.value()));
-    }
-  } else if (or_last && record.has_last_link()) {
-    links->push_back(record.last_link());
-  }
-  co_return links;
-}
-
-Task<Result<bool>> PinSet::CoversDirectory(Ino directory) {
-  constexpr size_t kMaxRemembered = 65'536;
-  std::set<Ino> path;  // an unresolved merge can leave a cycle
-  std::optional<uint64_t> version;
-  bool is_covered = false;
-  while (!is_covered && path.insert(directory).second) {
-    {
-      const std::lock_guard lock(mutex_);
-      version = version.value_or(version_);
-      const auto known = directories_.find(directory);
-      if (known != directories_.end() || directory == kRootIno) {
-        is_covered = directory == kRootIno ? inodes_.contains(kRootIno) : known->second;
-        break;
-      }
-    }
-    const InodeRef ref{directory, directory};
-    KVFS_CO_ASSIGN_OR_RETURN(const auto links, co_await LinksOf(ref));
-    if (!links.has_value() || links->empty()) {
-      co_return false;
-    }
-    is_covered = HasPin(directory, links->front());
-    directory = links->front().parent();
-  }
-  const std::lock_guard lock(mutex_);
-  if (version == version_ && directories_.size() < kMaxRemembered) {
-    for (const Ino below : path) {
-      directories_[below] = is_covered;
-    }
-  }
-  co_return is_covered;
-}
-
-Task<Result<bool>> PinSet::Covers(InodeRef ref) {
-  if (empty()) {
-    co_return false;
-  }
-  std::optional<std::vector<pb::Link>> links;
-  if (ref.ino != ref.home) {
-    KVFS_CO_ASSIGN_OR_RETURN(links, co_await LinksOf(ref));
-  }
-  if (!links.has_value()) {
-    co_return co_await CoversDirectory(ref.home);
-  }
-  for (const pb::Link& link : *links) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool is_inside, co_await CoversDirectory(link.parent()));
-    if (is_inside || HasPin(ref.ino, link)) {
-      co_return true;
-    }
-  }
-  co_return false;
+  return std::make_unique<PinForecast>(cache_, std::move(index));
 }
 
 }  // namespace kvfs::fs

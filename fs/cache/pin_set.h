@@ -3,12 +3,10 @@
 
 #include <atomic>
 #include <functional>
+#include <memory>
 #include <mutex>
-#include <set>
-#include <unordered_map>
 
-#include "fs/cache/pin_moves.h"
-#include "fs/model/inode_store.h"
+#include "fs/cache/pin_coverage.h"
 #include "kvcore/api/content_cache.h"
 #include "kvcore/env/async_mutex.h"
 #include "kvcore/env/env.h"
@@ -32,37 +30,30 @@ class PinSet {
   // Makes what Follow() has changed durable.
   Task<Status> Save();
   pb::Pins Get() const;
-  bool empty() const;
+  bool empty() const { return coverage_.index()->empty(); }
 
-  // Whether the inode has a pin, or a name in a directory that is covered. One that has not arrived
-  // yet goes by its birth directory.
-  Task<Result<bool>> Covers(InodeRef ref);
-  // Call it after a directory has moved.
-  void ForgetDirectories();
+  // These two are as in PinCoverage.
+  Task<Result<bool>> Covers(InodeRef ref) { return coverage_.Covers(ref); }
+  void ForgetDirectories() { coverage_.ForgetDirectories(); }
+  // Returns null if there is no pin.
+  std::unique_ptr<client::ContentCache::Forecast> NewForecast() const;
 
  private:
   // Follows a change of pins_. Requires mutex_.
   void Reindex();
   // Updates the pin's directory, and appends what has become of its name and its inode.
   Task<Status> Inspect(pb::Pin* pin, std::vector<NameChange>* names);
-  Task<Result<bool>> CoversDirectory(Ino directory);
-  // Returns nullopt if there is no such inode. `or_last` adds the last name of a deleted file.
-  Task<Result<std::optional<std::vector<pb::Link>>>> LinksOf(InodeRef ref, bool or_last = false);
-  bool HasPin(Ino ino, const pb::Link& link) const;
 
   client::Client* const client_;
   client::ContentCache* const cache_;
   const env::Env env_;
   std::atomic<uint64_t> repairs_{0};
   env::AsyncMutex saving_;
+  PinCoverage coverage_;      // has a copy of pins_
   mutable std::mutex mutex_;  // guards the rest
   pb::Pins pins_;
   uint64_t changes_ = 0;  // of pins_
   bool is_saved_ = true;
-  std::set<Ino> inodes_;
-  std::set<std::pair<Ino, Bytes>> names_;
-  std::unordered_map<Ino, bool> directories_;  // results of CoversDirectory()
-  uint64_t version_ = 0;                       // rises whenever these are forgotten
 };
 
 }  // namespace kvfs::fs

@@ -3,7 +3,9 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "kvcore/api/types.h"
@@ -43,12 +45,25 @@ class ContentCache {
     bool is_fetching = false;
     bool awaits_absent = false;
   };
+  // What the pins will cover after some records that are not applied yet. It only uses ScanLocal(),
+  // and may outlive the policy. One task uses it.
+  class Forecast {
+   public:
+    virtual ~Forecast() = default;
+
+    // Adds the next record. Fails with kCorruption if its facts are malformed.
+    virtual Task<Status> Follow(ByteView facts) = 0;
+    virtual Task<Result<bool>> Covers(File file) = 0;
+    // Returns the files that existed before a record changed their names, and still have one.
+    virtual const std::set<File>& renamed() const = 0;
+  };
   // What only the mount knows. Nothing is evicted without it.
   struct Policy {
     std::function<Task<Result<bool>>(File)> is_pinned;  // may only use ScanLocal()
     std::function<void(const Commit&)> on_commit;       // of this machine; must not wait
     std::function<void(File)> on_lost;  // no member had a chunk of the file; must not wait
-    std::function<Task<Result<bool>>(File)> is_deleted;  // may only use ScanLocal()
+    std::function<Task<Result<bool>>(File)> is_deleted;       // may only use ScanLocal()
+    std::function<std::unique_ptr<Forecast>()> new_forecast;  // null without pins; must not wait
   };
 
   virtual ~ContentCache() = default;
@@ -59,6 +74,9 @@ class ContentCache {
   virtual Task<void> SetPolicy(const Policy* policy) = 0;
   // Says that files may have lost their pins.
   virtual void Reconsider() = 0;
+  // Whether the file is fetched for a pin that a record brings it under. That lasts until the mount
+  // has been told of the record.
+  virtual bool IsIncoming(File file) const = 0;
   // As Client::Scan, but never waits for another machine, not even in a strong directory.
   virtual Task<Result<ScanPage>> ScanLocal(Bytes pk, Bytes begin, Bytes end, uint32_t limit) = 0;
   // A value of the mount's that stays on this machine. Saving is durable, and returns after all

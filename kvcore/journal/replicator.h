@@ -184,6 +184,7 @@ class Replicator {
   // Holds a thin member's records back while its mount starts or stops. Pins and cached files
   // follow their paths by the changes that the mount is told.
   Task<void> AwaitListener();
+  void TellMount(const TreePlan& plan, const replication::Commit* own);
   void OnItems(const TreePlan& plan, uint64_t session, const replication::Commit* own);
   void OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyRequest* request);
   // Answers the requests for pages of a tree or a base.

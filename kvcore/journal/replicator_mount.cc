@@ -152,6 +152,11 @@ void Replicator::OnItems(const TreePlan& plan, uint64_t session, const replicati
   if (!plan.files_with_jobs.empty()) {
     vaults_->Touch(plan.files_with_jobs);
   }
+  TellMount(plan, own);
+  cache_.NoteItems();
+}
+
+void Replicator::TellMount(const TreePlan& plan, const replication::Commit* own) {
   if (own_session_ == 0 || plan.items.empty()) {
     return;
   }

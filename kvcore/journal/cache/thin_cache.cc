@@ -32,17 +32,23 @@ Task<Result<bool>> ThinCache::IsPinned(File file) {
   if (policy_ == nullptr) {
     co_return Status::Unavailable("the filesystem is not mounted");
   }
+  // In this order, because the record may be applied between the two.
+  if (incoming_.Contains(file)) {
+    co_return true;
+  }
   co_return co_await policy_->is_pinned(file);
 }
 
 // A record for such a file is applied with its chunks, or a readable version would give way to an
 // unreadable one.
-Task<bool> ThinCache::IsWanted(client::ChunkRef ref) {
-  const File file{ref.home, ref.ino};
-  const Result<bool> is_pinned = co_await IsPinned(file);
+bool ThinCache::IsCached(client::ChunkRef ref) const {
   const bool is_cached = uses_.Find(ref.ino).value_or(Use()).is_kept || index_.HasChunkNear(ref);
-  // After an error the mount fetches what a pin lacks.
-  co_return (is_pinned.ok() && *is_pinned) || (is_cached && !keeper_.is_stuck());
+  return is_cached && !keeper_.is_stuck();
+}
+
+std::unique_ptr<ThinCache::Forecast> ThinCache::NewForecast() {
+  const std::lock_guard lock(telling_);
+  return policy_ != nullptr ? policy_->new_forecast() : nullptr;
 }
 
 Task<Status> ThinCache::ReferToAbsent(const client::Commit* commit) {

@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "kvcore/journal/cache/cache_keeper.h"
+#include "kvcore/journal/cache/incoming_pins.h"
 
 namespace kvfs::journal {
 
@@ -18,8 +19,12 @@ class ThinCache final : public client::ContentCache {
   // True from when the node has become thin until it has begun to fetch everything again.
   bool has_index() const { return index_.is_built(); }
   FullMembers* full_members() { return &full_; }
-  // As ChunkFetcher::Filter: pinned files, and new versions of what is cached.
-  Task<bool> IsWanted(client::ChunkRef ref);
+  // These three are as in ChunkFetcher::Cache.
+  bool IsCached(client::ChunkRef ref) const;
+  std::unique_ptr<Forecast> NewForecast();
+  void HoldUntil(File file, Dot record) { incoming_.Add(file, record); }
+  // Follows each change of the tree, once the mount has been told of it.
+  void NoteItems() { incoming_.Release(); }
   // Precedes a commit that refers to absent chunks. Online it puts those references on a full
   // member, and fails with kNotFound if a chunk was dropped since the mount looked it up.
   Task<Status> ReferToAbsent(const client::Commit* commit);
@@ -30,6 +35,7 @@ class ThinCache final : public client::ContentCache {
   bool is_on() const override { return shared_.caches(); }
   Task<void> SetPolicy(const Policy* policy) override;
   void Reconsider() override { keeper_.Reconsider(); }
+  bool IsIncoming(File file) const override { return incoming_.Contains(file); }
   Task<Result<client::ScanPage>> ScanLocal(Bytes pk, Bytes begin, Bytes end,
                                            uint32_t limit) override;
   Result<Bytes> LoadPins() override;
@@ -60,6 +66,7 @@ class ThinCache final : public client::ContentCache {
   CacheIndex index_{shared_};
   FullMembers full_{shared_};
   RecentUses uses_;
+  IncomingPins incoming_{shared_.journal};
   Evictor evictor_;
   CacheKeeper keeper_;
 

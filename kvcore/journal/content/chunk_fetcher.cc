@@ -54,10 +54,12 @@ Received::Received(pb::FetchReply* from) : reply(from) {
 }
 
 Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received, int index,
-                                                             bool only_data,
+                                                             Forecast* pins, bool only_data,
                                                              std::vector<Lacked>* lacked) {
   const pb::Record& record = received->reply->records(index);
   const bool is_thin = shared_.caches();
+  const Status followed = co_await Foresee(pins, &record);
+  KVFS_CO_RETURN_IF_ERROR(followed);
   Outcome outcome = Outcome::kComplete;
   std::set<ByteView> checked;
   std::map<uint64_t, bool> wanted;  // by inode
@@ -65,8 +67,10 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received,
     const pb::Reference& put = record.puts(i);
     const replication::ChunkRef ref = RefOf(put);
     if (is_thin && ref.level == 0 && !wanted.contains(ref.ino)) {
-      const bool is_wanted = co_await is_wanted_(ref);
-      wanted[ref.ino] = is_wanted;
+      const File file{.home = ref.home, .ino = ref.ino};
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_pinned,
+                               co_await HoldIfPinned(pins, file, DotOf(record)));
+      wanted[ref.ino] = is_pinned || cache_.is_cached(ref);
     }
     const auto found = received->chunks.find(put.id());
     const bool is_sent = found != received->chunks.end();
@@ -89,67 +93,84 @@ Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FindLacked(Received* received,
     } else if (is_gone) {
       outcome = Outcome::kGone;
     } else if (checked.insert(put.id()).second) {
-      lacked->push_back(
-          {&record, &put,
-           is_sent ? std::move(received->chunks.extract(found).mapped()) : pb::ChunkData()});
+      lacked->push_back(Lacked::Of(record, put));
+      if (is_sent) {
+        lacked->back().sent = std::move(received->chunks.extract(found).mapped());
+      }
     }
   }
   co_return outcome;
 }
 
 Task<Result<ChunkFetcher::Outcome>> ChunkFetcher::FetchFor(Received* received, int index,
-                                                           Source source) {
+                                                           Source source, bool joins_stash) {
   constexpr int kRecordsAhead = 128;
   const bool is_thin = shared_.caches();
+  const pb::Record& record = received->reply->records(index);
   // The chunks of one file that came whole say nothing about the next file.
-  const bool has_untried_files =
-      source.vault == nullptr && HasSeveralFiles(received->reply->records(index));
+  const bool has_untried_files = source.vault == nullptr && HasSeveralFiles(record);
   const bool expects_deltas = is_thin || has_untried_files || HasDelta(*received, index);
+  const std::unique_ptr<Forecast> pins = NewForecast();
   std::vector<Lacked> lacked;
-  KVFS_CO_ASSIGN_OR_RETURN(const Outcome outcome,
-                           co_await FindLacked(received, index, /*only_data=*/false, &lacked));
+  KVFS_CO_ASSIGN_OR_RETURN(Outcome outcome, co_await FindLacked(received, index, pins.get(),
+                                                                /*only_data=*/false, &lacked));
+  // In a stash, FetchPinned() knows which renames last.
+  if (pins != nullptr && !joins_stash && outcome == Outcome::kComplete) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool has_renamed,
+                             co_await FetchRenamed(pins.get(), DotOf(record), source));
+    outcome = has_renamed ? outcome : Outcome::kGone;
+  }
   const size_t own = lacked.size();
   if (own == 0) {
     co_return outcome;
   }
   // No data comes unasked to a thin member, so the next records share this one's round trip.
   if (is_thin &&
-      std::ranges::any_of(lacked, [](const Lacked& one) { return one.put->ref().level() == 0; })) {
+      std::ranges::any_of(lacked, [](const Lacked& one) { return one.put.ref().level() == 0; })) {
     const int end = std::min(index + kRecordsAhead, received->reply->records_size());
     for (int next = index + 1; next < end && lacked.size() < kRecordsAhead; ++next) {
-      const auto found = co_await FindLacked(received, next, /*only_data=*/true, &lacked);
+      const auto found =
+          co_await FindLacked(received, next, pins.get(), /*only_data=*/true, &lacked);
       KVFS_CO_RETURN_IF_ERROR(found.status());
     }
     source.width *= 2;
   }
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_all,
+                           co_await FetchLacked(&lacked, own, expects_deltas, source));
+  co_return has_all ? outcome : Outcome::kGone;
+}
+
+Task<Result<bool>> ChunkFetcher::FetchLacked(std::vector<Lacked>* lacked, size_t needed,
+                                             bool expects_deltas, Source source) {
+  const bool is_thin = shared_.caches();
   std::atomic<bool> has_all{true};
   const ChunkReader read = [this](const replication::ChunkId& id) {
     return shared_.journal->store()->Get(replication::ChunkDataKey(id));
   };
   const std::function<Task<Status>(size_t)> fetch = [&](size_t i) -> Task<Status> {
-    Lacked& one = lacked[i];
+    Lacked& one = (*lacked)[i];
     if (expects_deltas && one.sent.data().empty()) {
-      KVFS_CO_ASSIGN_OR_RETURN(one.sent, co_await AskFor(one.put, source));
+      KVFS_CO_ASSIGN_OR_RETURN(one.sent, co_await AskFor(&one.put, source));
     }
-    replication::pb::PutChunkRequest put = PutOf(*one.put, one.record->put_stamp());
+    replication::pb::PutChunkRequest put = PutOf(one.put, one.stamp);
     // A delta that cannot be decoded leaves no data, so FetchOne() fetches the whole chunk.
     put.set_data(one.sent.bases().empty() ? std::move(*one.sent.mutable_data())
                                           : DecodeDelta(one.sent, read).value_or(Bytes()));
     put.set_has_data(!put.data().empty());
-    Status fetched = co_await FetchOne(std::move(put), DotOf(*one.record), source);
+    Status fetched = co_await FetchOne(std::move(put), one.record, source);
     if (fetched.code() != Code::kNotFound && fetched.code() != Code::kCorruption) {
       co_return fetched;
     }
-    if (i < own) {
+    if (i < needed) {
       has_all = false;
     }
     co_return Status::Ok();
   };
-  const Status fetched = co_await ForEachConcurrently(lacked.size(), source.width, fetch);
+  const Status fetched = co_await ForEachConcurrently(lacked->size(), source.width, fetch);
   if (!is_thin || fetched.code() != Code::kNoSpace) {  // the mount reports pins that do not fit
     KVFS_CO_RETURN_IF_ERROR(fetched);
   }
-  co_return has_all ? outcome : Outcome::kGone;
+  co_return has_all.load();
 }
 
 Task<Result<pb::ChunkData>> ChunkFetcher::AskFor(const pb::Reference* put, Source source) {

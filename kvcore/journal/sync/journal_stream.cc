@@ -37,6 +37,9 @@ std::optional<bool> HasNewChunks(replication::LocalStore* store, const pb::Fetch
 // bytes as a reply has. Otherwise a record of small files would take a round trip for every few.
 uint32_t FetchWidthFor(const pb::Record& record, uint32_t max_bytes) {
   constexpr uint64_t kMaxFetchWidth = 64;
+  if (record.puts().empty()) {  // a file that it renames may have chunks of any size
+    return max_bytes / kMinFetchBytes;
+  }
   const auto new_chunks =
       static_cast<uint64_t>(std::ranges::count_if(record.puts(), &pb::Reference::is_new));
   const uint64_t mean_bytes =
@@ -436,7 +439,7 @@ Task<Status> JournalStream::ApplyRecord(Link* link, Received* received, int inde
   KVFS_CO_ASSIGN_OR_RETURN(const bool is_covered, co_await shared_.journal->TrimIfCopied(record));
   Result<ChunkFetcher::Outcome> fetched = ChunkFetcher::Outcome::kComplete;
   if (!is_covered) {
-    fetched = co_await parts_.chunks->FetchFor(received, index, source);
+    fetched = co_await parts_.chunks->FetchFor(received, index, source, !link->stashed.empty());
     if (fetched.ok() && record->is_trimmed()) {  // like a chunk that a later record has dropped
       fetched = ChunkFetcher::Outcome::kGone;
     }
@@ -471,6 +474,10 @@ Task<Status> JournalStream::Unstash(Link* link) {
   Frontier received = shared_.journal->extent().applied;
   JoinInto(&received, link->stashed);
   if (CoversAll(received, link->stash_until)) {
+    const ChunkFetcher::Source source{link->peer, link->max_bytes / kMinFetchBytes,
+                                      4 * link->transfer_micros};
+    const Status fetched = co_await parts_.chunks->FetchPinned(link->stashed, source);
+    KVFS_CO_RETURN_IF_ERROR(fetched);
     co_return co_await parts_.stash->Apply(std::exchange(link->stashed, {}));
   }
   if (!shared_.is_member() ||

@@ -23,8 +23,9 @@ Task<Status> ApplyReply(const Host* host, Archive* archive, journal::pb::FetchRe
     if (journal->HasApplied(itself)) {
       continue;
     }
-    KVFS_CO_ASSIGN_OR_RETURN(const ChunkFetcher::Outcome outcome,
-                             co_await host->fetcher->FetchFor(&received, i, source));
+    KVFS_CO_ASSIGN_OR_RETURN(
+        const ChunkFetcher::Outcome outcome,
+        co_await host->fetcher->FetchFor(&received, i, source, !stashed->empty()));
     if (outcome == ChunkFetcher::Outcome::kComplete && !record->is_trimmed() && stashed->empty()) {
       const Result<bool> applied = co_await journal->Apply(record, MissingChunks::kNote);
       KVFS_CO_RETURN_IF_ERROR(applied.status());

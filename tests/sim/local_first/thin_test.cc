@@ -34,11 +34,14 @@ class Thin : public Household {
     Sleep(20 * kSecond);
   }
   void PinDirectory(size_t machine, const std::string& path) {
+    Pin(machine, {Find(machine, path), Find(machine, path)}, fs::kRootIno, path);
+  }
+  void Pin(size_t machine, fs::InodeRef inode, fs::Ino parent, const std::string& name) {
     fs::pb::Pin pin;
-    pin.set_ino(Find(machine, path));
-    pin.set_home(pin.ino());
-    pin.set_parent(fs::kRootIno);
-    pin.set_name(path);
+    pin.set_ino(inode.ino);
+    pin.set_home(inode.home);
+    pin.set_parent(parent);
+    pin.set_name(name);
     ASSERT_TRUE(nodes_.Run(mounts_[machine].vfs->on_demand()->Pin({pin})).ok());
   }
   bool EvictAll(size_t machine) {
@@ -235,6 +238,160 @@ TEST_F(Thin, PinnedVersionNeverShowsWithoutItsChunks) {
   ASSERT_EQ(Try(kA, &SimFiles::Rename, std::string("work/file"), std::string("outside")), 0);
   Sleep(10 * kSecond);
   EXPECT_LE(UsageOf(kB).pinned_bytes + UsageOf(kB).cached_bytes, kCacheBytes);
+}
+
+// B has pinned the directory "work" and the file "docs/f", and A changes them.
+class ThinPins : public Thin {
+ protected:
+  ThinPins() {
+    MakeDirectory(kA, "work");
+    MakeDirectory(kA, "docs");
+    Publish(kA, "docs/f", "0");
+    PinDirectory(kB, "work");
+    const fs::Ino docs = Find(kB, "docs");
+    Pin(kB, {Find(kB, "docs/f"), docs}, docs, "f");
+    Sleep(5 * kSecond);
+    SetRoundTrip(100 * kMilli);
+  }
+
+  void Rename(const std::string& from, const std::string& to) {
+    ASSERT_EQ(Try(kA, &SimFiles::Rename, from, to), 0) << from;
+  }
+  void Save(const std::string& path, std::string_view letters) {
+    Write(kA, path + ".tmp", Chunks(letters));
+    Rename(path + ".tmp", path);
+  }
+  void InOneBurst(const std::function<void()>& work) {
+    const uint64_t records = JournalOf(kA).shared().journal->own_records();
+    work();
+    EXPECT_EQ(JournalOf(kA).shared().journal->own_records(), records);
+    Seal(kA);
+  }
+  // Cuts B off as soon as it shows the inode that has this path on A.
+  void GoOfflineAtArrivalOf(const std::string& path) {
+    const fs::Ino ino = Find(kA, path);
+    ASSERT_NE(ino, 0U);
+    ASSERT_TRUE(Within(90 * kSecond, [&] { return Find(kB, path) == ino; }));
+    GoOffline(kB);
+  }
+  bool CanRead(const std::string& path, std::string_view letters) {
+    return Read(kB, path) == Chunks(letters);
+  }
+};
+
+TEST_F(ThinPins, NewDirectoriesArriveWithTheirFiles) {
+  InOneBurst([&] {
+    MakeDirectory(kA, "work/a");
+    MakeDirectory(kA, "work/a/b");
+    Write(kA, "work/a/f", Chunks("a"));
+    Write(kA, "work/a/b/f", Chunks("bc"));
+  });
+  GoOfflineAtArrivalOf("work/a/b/f");
+  EXPECT_TRUE(CanRead("work/a/f", "a"));
+  EXPECT_TRUE(CanRead("work/a/b/f", "bc"));
+}
+
+TEST_F(ThinPins, SaveThroughATemporaryFileArrivesWithItsContent) {
+  InOneBurst([&] { Save("docs/f", "ab"); });
+  GoOfflineAtArrivalOf("docs/f");
+  EXPECT_TRUE(CanRead("docs/f", "ab"));
+}
+
+// The second rename deletes a file of the burst, so it has a record of its own, without chunks.
+TEST_F(ThinPins, SecondSaveArrivesWithItsContent) {
+  Save("docs/f", "ab");
+  Save("docs/f", "cd");
+  GoOfflineAtArrivalOf("docs/f");
+  EXPECT_TRUE(CanRead("docs/f", "cd"));
+}
+
+TEST_F(ThinPins, FileThatIsLargerThanTheCacheIsNotEvictedBeforeItsRename) {
+  const std::string letters = "abcdefghijklmnopqrstuvwxyz";
+  Publish(kA, "docs/next", letters);
+  EXPECT_FALSE(Has(kB, 'a'));
+  Rename("docs/next", "docs/f");
+  GoOfflineAtArrivalOf("docs/f");
+  EXPECT_TRUE(CanRead("docs/f", letters));
+}
+
+TEST_F(ThinPins, UnpinnedFilesOfTheSameRecordAreNotFetched) {
+  InOneBurst([&] {
+    Write(kA, "docs/sibling", Chunks("s"));
+    MakeDirectory(kA, "docs/new");
+    Write(kA, "docs/new/f", Chunks("n"));
+    Write(kA, "work/passing", Chunks("p"));
+    Rename("work/passing", "outside");
+    Save("docs/f", "a");
+  });
+  Sleep(10 * kSecond);
+  Rename("docs/sibling", "docs/renamed");
+  Sleep(10 * kSecond);
+  ASSERT_NE(Find(kB, "docs/renamed"), 0U);
+  EXPECT_TRUE(Has(kB, 'a'));
+  for (const char letter : {'s', 'n', 'p'}) {
+    EXPECT_FALSE(Has(kB, letter)) << letter;
+  }
+}
+
+TEST_F(ThinPins, NextFileOfTheSameTemporaryNameIsNotFetched) {
+  Publish(kA, "docs/tmp", "a");
+  Rename("docs/tmp", "docs/f");
+  Sleep(5 * kSecond);
+  Publish(kA, "docs/tmp", "s");
+  Rename("docs/tmp", "docs/sibling");
+  Sleep(5 * kSecond);
+  EXPECT_TRUE(Has(kB, 'a'));
+  EXPECT_FALSE(Has(kB, 's'));
+}
+
+TEST_F(ThinPins, FileInADirectoryThatIsMadeAnewArrivesWithItsContent) {
+  ASSERT_EQ(Try(kA, &SimFiles::Unlink, std::string("docs/f")), 0);
+  ASSERT_EQ(Try(kA, &SimFiles::RemoveDirectory, std::string("docs")), 0);
+  MakeDirectory(kA, "docs");
+  Write(kA, "docs/sibling", Chunks("s"));
+  Write(kA, "docs/f", Chunks("a"));
+  GoOfflineAtArrivalOf("docs/f");
+  EXPECT_TRUE(CanRead("docs/f", "a"));
+  EXPECT_FALSE(Has(kB, 's'));
+}
+
+TEST_F(ThinPins, PinFollowsADirectoryThatIsMadeAnewAndRenamed) {
+  ASSERT_EQ(Try(kA, &SimFiles::RemoveDirectory, std::string("work")), 0);
+  MakeDirectory(kA, "work");
+  Write(kA, "work/f", Chunks("a"));
+  Rename("work", "done");
+  GoOfflineAtArrivalOf("done/f");
+  EXPECT_TRUE(CanRead("done/f", "a"));
+}
+
+// The last record drops a chunk of the first, so B applies them all together.
+TEST_F(ThinPins, StashArrivesWithWhatItBringsUnderAPin) {
+  const auto write_record = [&](const std::string& path, std::string_view letters) {
+    ASSERT_EQ(Try(kA, &SimFiles::WriteAt, path, 0U, Chunks(letters)), 0);
+    Seal(kA);
+  };
+  Publish(kA, "early", "e");
+  GoOffline(kB);
+  write_record("scratch", "s");
+  MakeDirectory(kA, "work/new");
+  Seal(kA);
+  write_record("work/new/f", "x");
+  write_record("work/new/f", "a");
+  write_record("next", "b");
+  Rename("next", "docs/f");
+  Rename("early", "work/new/early");
+  Rename("docs/f", "docs/g");
+  Save("docs/g", "c");
+  write_record("scratch", "t");
+  Sleep(kSecond);
+  bus().MendAll();
+  GoOfflineAtArrivalOf("docs/g");
+  EXPECT_TRUE(CanRead("work/new/f", "a"));
+  EXPECT_TRUE(CanRead("work/new/early", "e"));
+  EXPECT_TRUE(CanRead("docs/g", "c"));
+  for (const char letter : {'s', 't', 'x', 'b'}) {
+    EXPECT_FALSE(Has(kB, letter)) << letter;
+  }
 }
 
 // B has pinned a file of the server, and C is off.
