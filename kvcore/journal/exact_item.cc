@@ -1,6 +1,7 @@
 #include "kvcore/journal/exact_item.h"
 
 #include <algorithm>
+#include <set>
 
 #include "kvcore/base/coding.h"
 #include "kvcore/model/keys.h"
@@ -11,39 +12,43 @@ namespace kvfs::journal {
 Result<ExactItem> ExactItem::Read(const Trunk& trunk, const TreeStore& tree,
                                   const client::ItemKey& key) {
   constexpr uint32_t kMaxSides = 1000;
-  ExactItem item;
-  item.key_ = key;
-  KVFS_ASSIGN_OR_RETURN(item.trunk_, trunk.LockItem(key));
+  KVFS_ASSIGN_OR_RETURN(std::optional<client::Item> decided, trunk.LockItem(key));
   KVFS_ASSIGN_OR_RETURN(client::ScanPage page,
                         tree.Scan(key.pk, key.ck, replication::PrefixEnd(key.ck), kMaxSides));
-  item.journal_ = std::move(page.items);
-  return item;
+  return ExactItem(key, std::move(decided), std::move(page.items));
 }
 
-Bytes ExactItem::ReplacingCk() const {
+Bytes ExactItem::CkReplacing(client::VersionId version) const {
   Bytes ck = key_.ck;
-  PutFixed64(&ck, trunk_version().high);
-  PutFixed64(&ck, trunk_version().low);
+  PutFixed64(&ck, version.high);
+  PutFixed64(&ck, version.low);
   return ck;
 }
 
 std::optional<client::Item> ExactItem::Shown() const {
+  constexpr client::Dot kAbsentFromTrunk{.epoch = 0, .counter = 1};  // no actor has the id 0
   versioning::VersionedValue value;
+  std::vector<client::Sibling>& sides = value.siblings;
   // A change in the journal replaces only the trunk's version that it has seen. If the trunk has
   // changed since, the locks of both count.
-  if (trunk_.has_value() && !std::ranges::contains(journal_, ReplacingCk(), &client::Item::ck)) {
-    value.siblings = trunk_->siblings;
+  if (!std::ranges::contains(journal_, CkReplacing(trunk_version()), &client::Item::ck)) {
+    if (trunk_.has_value()) {
+      sides = trunk_->siblings;
+    } else {
+      sides.emplace_back().dot = kAbsentFromTrunk;
+    }
   }
   for (const client::Item& item : journal_) {
-    std::ranges::copy_if(item.siblings, std::back_inserter(value.siblings),
-                         [](const client::Sibling& one) { return !one.value.empty(); });
+    sides.append_range(item.siblings);
   }
-  if (value.siblings.empty()) {
+  if (std::ranges::all_of(sides, [](const client::Sibling& one) { return one.value.empty(); })) {
     return std::nullopt;
   }
-  std::ranges::sort(value.siblings, {}, &client::Sibling::dot);
+  std::ranges::sort(sides, {}, &client::Sibling::dot);
+  const auto repeated = std::ranges::unique(sides, {}, &client::Sibling::dot);
+  sides.erase(repeated.begin(), repeated.end());
   const client::VersionId version = versioning::IdOf(value);
-  return client::Item{.ck = key_.ck, .version = version, .siblings = std::move(value.siblings)};
+  return client::Item{.ck = key_.ck, .version = version, .siblings = std::move(sides)};
 }
 
 client::Txn ExactItem::ToTrunk(const client::Write& write) const {
@@ -63,12 +68,20 @@ client::Txn ExactItem::WithoutJournal() const {
   return txn;
 }
 
-// An empty value hides the trunk's.
+// Without a majority, replicas of the trunk stay at different versions. So the change also replaces
+// those that its predecessors have replaced, or they would show again on their machines.
 client::Txn ExactItem::ToJournal(const client::Write& write) const {
+  std::set<Bytes> cks{CkReplacing(trunk_version())};
+  for (const client::Item& item : journal_) {
+    cks.insert(item.ck);
+  }
+  // An empty value hides the trunk's, which is needless where that is absent.
+  if (write.kind == client::Write::Kind::kErase) {
+    cks.erase(CkReplacing({}));
+  }
   client::Txn txn = WithoutJournal();
-  if (write.kind == client::Write::Kind::kPut || trunk_.has_value()) {
-    txn.writes.push_back(
-        {.kind = client::Write::Kind::kPut, .ck = ReplacingCk(), .value = write.value});
+  for (const Bytes& ck : cks) {
+    txn.writes.push_back({.kind = client::Write::Kind::kPut, .ck = ck, .value = write.value});
   }
   return txn;
 }

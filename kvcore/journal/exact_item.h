@@ -3,10 +3,11 @@
 //
 // Without a majority a change goes to the journal instead, as a plain item whose key names the
 // version of the trunk that it replaces. If the trunk has changed meanwhile, both show as siblings,
-// and the locks of both count. A value.
+// and the locks of both count. A side without locks shows as an empty sibling then. A value.
 #pragma once
 
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "kvcore/journal/log/tree_store.h"
@@ -16,6 +17,9 @@ namespace kvfs::journal {
 
 class ExactItem {
  public:
+  ExactItem(client::ItemKey key, std::optional<client::Item> trunk,
+            std::vector<client::Item> journal)
+      : key_(std::move(key)), trunk_(std::move(trunk)), journal_(std::move(journal)) {}
   static Result<ExactItem> Read(const Trunk& trunk, const TreeStore& tree,
                                 const client::ItemKey& key);
 
@@ -32,7 +36,7 @@ class ExactItem {
   }
 
  private:
-  Bytes ReplacingCk() const;
+  Bytes CkReplacing(client::VersionId version) const;
 
   client::ItemKey key_;
   std::optional<client::Item> trunk_;
