@@ -3,6 +3,7 @@
 #include "kvcore/journal/replicator.h"
 #include "kvcore/journal/vault/vaults.h"
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
 
@@ -188,6 +189,18 @@ void Replicator::OnTrunkChanged(const Bytes& pk, const replication::pb::ApplyReq
   }
   std::vector<client::Change> changes(1, {Bytes(replication::OwnerOfLocks(pk)), {}});
   if (request == nullptr) {
+    // A lock may be addressed to a mount that knows nothing of its file, so those are named too. If
+    // they cannot be read, the mount reports that for the files that it knows.
+    const Result<client::ScanPage> locks =
+        replication::StoreItems(journal_.store()).Scan(pk, {}, {}, UINT32_MAX);
+    if (locks.ok() && !locks->items.empty()) {
+      client::Change named{changes[0].pk, {}};
+      for (const client::Item& item : locks->items) {
+        named.cks.push_back(item.ck);
+        named.values.emplace_back();
+      }
+      changes.push_back(std::move(named));
+    }
     Notify(changes);
     return;
   }
