@@ -18,8 +18,13 @@ void KeptLocks::NoteRecordRead(const LockRecord& record, int64_t now) {
   if (record.wanted) {
     contested_until_ = now + kContestedMicros;
   }
+  is_kept_ = StaysKept(record);
+}
+
+bool KeptLocks::StaysKept(const LockRecord& record) const {
   const auto own = record.sessions.find(session_);
-  is_kept_ = own != record.sessions.end() && own->second.keeps && !record.wanted;
+  return is_kept_ && own != record.sessions.end() && own->second.keeps && !record.wanted &&
+         !HasOtherSessions(record, session_);
 }
 
 void KeptLocks::NoteRecordWritten(bool keeps) {

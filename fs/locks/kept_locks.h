@@ -26,6 +26,8 @@ class KeptLocks {
   // Decides whether the record that replaces `record` says that this mount keeps the locks.
   bool ShouldKeep(const LockRecord& record, bool holds_locks, int64_t now) const;
   bool is_kept() const { return is_kept_; }
+  // Whether it would still keep them after reading `record`. Only a write begins the keeping.
+  bool StaysKept(const LockRecord& record) const;
   // Whether the file's content was refreshed since this mount began to keep the locks.
   bool has_content() const { return has_content_; }
   int64_t IdleTime(int64_t now) const { return now - used_; }

@@ -186,6 +186,24 @@ Task<Errno> LockManager::Try(LockedFilePtr file, FileLock wanted, std::optional<
   co_return Errno(EIO);
 }
 
+Task<Errno> LockManager::TryAsking(LockedFilePtr file, FileLock wanted,
+                                   std::optional<ByteRange> unshared, Forbids what,
+                                   int64_t* again_micros) {
+  Errno outcome = co_await Try(file, wanted, unshared, what, again_micros);
+  // A merge that is still arriving, or a third mount, can add a keeper after the last has answered.
+  const int64_t deadline = env_.clock->MonotonicMicros() + options_.lease_micros / 3;
+  for (int attempt = 0; outcome == Errno(EBUSY); ++attempt) {
+    if (attempt == kMaxLockAttempts || env_.clock->MonotonicMicros() >= deadline) {
+      co_return Errno(EAGAIN);
+    }
+    outcome = co_await store_.HaveTold(file);
+    if (outcome.ok()) {
+      outcome = co_await Try(file, wanted, unshared, Forbids::kNow, again_micros);
+    }
+  }
+  co_return outcome;
+}
+
 Task<FsResult<std::optional<FileLock>>> LockManager::Test(InodeRef ref, FileLock wanted) {
   const LockedFilePtr file = FileOf(ref);
   if (std::lock_guard lock(table_.mutex);
@@ -243,14 +261,7 @@ Task<Errno> LockManager::Set(InodeRef ref, FileLock wanted, std::shared_ptr<Lock
       file->waiting.push_back(wake);
     }
     int64_t again = options_.most_poll_micros;
-    Errno outcome = co_await Try(file, wanted, unshared, what, &again);
-    if (outcome == Errno(EBUSY)) {
-      outcome = co_await store_.HaveTold(file);
-      if (outcome.ok()) {
-        outcome = co_await Try(file, wanted, unshared, Forbids::kNow, &again);
-      }
-      outcome = outcome == Errno(EBUSY) ? Errno(EAGAIN) : outcome;  // by a third one meanwhile
-    }
+    Errno outcome = co_await TryAsking(file, wanted, unshared, what, &again);
     if (outcome == Errno(EAGAIN) && wanted.owner.kind == LockKind::kFlock) {
       // As flock(2) has it: what is to be converted goes before anything is waited for.
       (void)co_await Clear(ref, wanted.owner, 0, kLastByte);
@@ -504,16 +515,54 @@ bool LockManager::WasLockedElsewhere(Ino ino) const {
 
 // ---- others -----------------------------------------------------------------
 
-void LockManager::Changed(Ino ino) {
+void LockManager::Changed(InodeRef ref, bool is_from_journal) {
+  // On a quorum mount, each check would be a round trip. Machines that meet only in a vault grant
+  // all locks anyway, and their corrections could cross and undo each other for ever.
+  const client::LocalReplica* const replica = client_->local_replica();
+  const bool is_worth_a_check =
+      replica != nullptr && (!is_from_journal || replica->offline_micros() == 0);
   std::vector<LockedFilePtr> kept;
+  bool starts_check = false;
   {
     std::lock_guard lock(table_.mutex);
-    table_.hand_overs.NoteUse(ino);
-    if (const auto found = table_.files.find(ino); found != table_.files.end()) {
+    table_.hand_overs.NoteUse(ref.ino);
+    if (const auto found = table_.files.find(ref.ino); found != table_.files.end()) {
       NoteStale(found->second, &kept);
+    }
+    if (is_worth_a_check && kept.empty()) {  // a renewal corrects the entry too
+      starts_check = table_.checks.insert_or_assign(ref.ino, true).second;
     }
   }
   StartRenewing(std::move(kept));
+  if (starts_check) {
+    tasks_.Post(env::Priority::kForeground, [this, ref] { return CheckOwnEntry(ref); });
+  }
+}
+
+bool LockManager::ContinueCheck(Ino ino) {
+  std::lock_guard lock(table_.mutex);
+  const bool has_changed = std::exchange(table_.checks[ino], false);
+  if (!has_changed) {
+    table_.checks.erase(ino);
+  }
+  return has_changed;
+}
+
+Task<void> LockManager::CheckOwnEntry(InodeRef ref) {
+  while (ContinueCheck(ref.ino)) {
+    LockedFilePtr file = table_.Find(ref.ino);
+    if (file == nullptr) {
+      // Most changes concern only other mounts. An error recurs below, and is reported there.
+      const FsResult<bool> has_entry = co_await store_.HasOwnEntry(ref);
+      if (has_entry.ok() && !*has_entry) {
+        continue;
+      }
+      file = FileOf(ref);
+    }
+    const auto guard = co_await file->storing.Lock();
+    const Errno corrected = co_await store_.CorrectOwnEntry(file.get());
+    ReportRenewal(corrected);
+  }
 }
 
 void LockManager::ChangedAny() {
@@ -576,11 +625,15 @@ void LockManager::Renew() {
   }
 }
 
+void LockManager::ReportRenewal(Errno outcome) const {
+  env::Job(options_.jobs, kRenewLocksJob).Report(ToJobStatus(outcome), options_.lease_micros / 6);
+}
+
 Task<void> LockManager::RenewFile(LockedFilePtr file) {
   {
     auto guard = co_await file->storing.Lock();
     const Errno renewed = co_await store_.WriteMine(file.get());
-    env::Job(options_.jobs, kRenewLocksJob).Report(ToJobStatus(renewed), options_.lease_micros / 6);
+    ReportRenewal(renewed);
   }
   std::lock_guard lock(table_.mutex);
   file->is_renewing = false;

@@ -110,7 +110,7 @@ class LockManager {
   Task<Closing> CloseHandle(Ino ino, uint64_t handle);
 
   // Others may have changed the locks on this file, or on any.
-  void Changed(Ino ino);
+  void Changed(InodeRef ref, bool is_from_journal = false);
   void ChangedAny();
 
   // Renews what is held, and writes what could not be written before. To be called at least every
@@ -138,7 +138,15 @@ class LockManager {
   enum class Forbids : uint8_t { kNow, kLately };
   Task<Errno> Try(LockedFilePtr file, FileLock wanted, std::optional<ByteRange> unshared,
                   Forbids what, int64_t* again_micros);
+  // The same, but asks the mounts that keep the locks for them.
+  Task<Errno> TryAsking(LockedFilePtr file, FileLock wanted, std::optional<ByteRange> unshared,
+                        Forbids what, int64_t* again_micros);
+  // Corrects this mount's entry in the file's item, for as long as that keeps changing.
+  Task<void> CheckOwnEntry(InodeRef ref);
+  // Returns false, and ends the check, unless the item has changed since the last call.
+  bool ContinueCheck(Ino ino);
   Task<void> RenewFile(LockedFilePtr file);
+  void ReportRenewal(Errno outcome) const;
   Task<void> AwaitRenewal(LockedFilePtr file);
   void RenewSoon(LockedFilePtr file);
 

@@ -53,7 +53,7 @@ TEST(LockManagerTest, DoesNotCommitWithinAChangeNotification) {
   mount.Await(locks.Drop(file, lock.owner));  // the mount keeps it for the next owner
 
   const int before = client.commits;
-  locks.Changed(file.ino);
+  locks.Changed(file);
   EXPECT_EQ(client.commits, before);
   mount.Advance(1000);
   EXPECT_GT(client.commits, before);

@@ -2,10 +2,46 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "fs/model/locks.pb.h"
 
 namespace kvfs::fs {
+namespace {
+
+// Of two copies of one entry, the one that a merge has marked as a keeper's is the later.
+bool IsLaterEntry(const LockSession& a, const LockSession& b) {
+  return std::pair(a.renewals, a.keeps) > std::pair(b.renewals, b.keeps);
+}
+
+LockRecord MergeLockRecords(const std::vector<LockRecord>& sides) {
+  std::map<uint64_t, const LockRecord*> latest;  // by session
+  LockRecord merged;
+  for (const LockRecord& side : sides) {
+    for (const auto& [session, entry] : side.sessions) {
+      if (!latest.contains(session) || IsLaterEntry(entry, merged.sessions[session])) {
+        latest[session] = &side;
+        merged.sessions[session] = entry;
+      }
+    }
+    merged.wanted |= side.wanted;
+  }
+  std::vector<FileLock> locks;
+  for (const LockRecord& side : sides) {
+    for (const FileLock& lock : side.locks.locks()) {
+      if (latest.at(lock.owner.session) == &side) {
+        locks.push_back(lock);
+      }
+    }
+    for (auto& [session, entry] : merged.sessions) {
+      entry.keeps |= entry.node != 0 && !side.sessions.contains(session);
+    }
+  }
+  merged.locks = LockList(std::move(locks));
+  return merged;
+}
+
+}  // namespace
 
 Bytes EncodeLocks(const LockRecord& record) {
   pb::FileLocks proto;
@@ -17,6 +53,7 @@ Bytes EncodeLocks(const LockRecord& record) {
     one->set_keeps(state.keeps);
     one->set_idle_node(state.idle_node);
     one->set_machine(state.machine);
+    one->set_node(state.node);
   }
   for (const FileLock& lock : record.locks.locks()) {
     pb::HeldLock* const one = proto.add_locks();
@@ -42,8 +79,10 @@ Result<LockRecord> DecodeLocks(ByteView value) {
     if (one.lease_millis() == 0 || one.lease_millis() > kMaxLeaseMillis) {
       return Status::Corruption("malformed file lock record: invalid lease");
     }
-    record.sessions[one.session()] = {one.renewals(), one.lease_millis(), one.keeps(),
-                                      one.idle_node(), one.machine()};
+    // Earlier releases have stored the node only for an idle mount.
+    const uint64_t node = one.node() != 0 ? one.node() : one.idle_node();
+    record.sessions[one.session()] = {one.renewals(),  one.lease_millis(), one.keeps(),
+                                      one.idle_node(), one.machine(),      node};
   }
   std::vector<FileLock> locks;
   for (const pb::HeldLock& one : proto.locks()) {
@@ -67,24 +106,13 @@ Result<LockRecord> DecodeLocks(ByteView value) {
 }
 
 Result<LockRecord> DecodeLocks(const client::Item& item) {
-  LockRecord all;
+  std::vector<LockRecord> sides;
   for (const client::Sibling& sibling : item.siblings) {
-    if (sibling.tombstone) {
-      continue;
+    if (!sibling.tombstone) {
+      KVFS_ASSIGN_OR_RETURN(sides.emplace_back(), DecodeLocks(sibling.value));
     }
-    KVFS_ASSIGN_OR_RETURN(const LockRecord one, DecodeLocks(sibling.value));
-    for (const auto& [session, state] : one.sessions) {
-      LockSession& joined = all.sessions[session];
-      joined.idle_node = state.renewals > joined.renewals ? state.idle_node : joined.idle_node;
-      joined.renewals = std::max(joined.renewals, state.renewals);
-      joined.lease_millis = std::max(joined.lease_millis, state.lease_millis);
-      joined.keeps |= state.keeps;
-      joined.machine = state.machine;
-    }
-    all.locks.Add(one.locks);
-    all.wanted |= one.wanted;
   }
-  return all;
+  return MergeLockRecords(sides);
 }
 
 }  // namespace kvfs::fs

@@ -17,6 +17,7 @@ struct LockSession {
   bool keeps = false;
   uint64_t idle_node = 0;  // of a mount that keeps the locks, holds none and has stopped renewing
   Bytes machine{};
+  uint64_t node = 0;  // of a local-first mount, else 0
 
   bool operator==(const LockSession&) const = default;
 };
@@ -32,7 +33,8 @@ struct LockRecord {
 Bytes EncodeLocks(const LockRecord& record);
 // Takes hostile bytes: kCorruption.
 Result<LockRecord> DecodeLocks(ByteView value);
-// What several sides of a broken network have each granted: all of it.
+// Merges the sides of a network partition: each mount's latest entry counts. A local-first mount
+// that some side lacks may have released its locks there, so it counts as a keeper, and is asked.
 Result<LockRecord> DecodeLocks(const client::Item& item);
 
 }  // namespace kvfs::fs

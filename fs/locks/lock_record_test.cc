@@ -50,6 +50,38 @@ TEST(LockRecord, OfSeveralVersionsAll) {
   EXPECT_EQ(read->sessions.size(), 3u);
 }
 
+TEST(LockRecord, LaterEntryOfAMountReplacesItsEarlierOne) {
+  LockRecord earlier = Some();
+  earlier.sessions[7].keeps = true;
+  LockRecord later = Some();
+  later.sessions[7].renewals = 4;
+  later.locks.Clear({7, 70, LockKind::kPosix}, 10, 14);
+  for (const auto& sides : {std::pair(earlier, later), std::pair(later, earlier)}) {
+    client::Item item;
+    item.siblings.emplace_back().value = EncodeLocks(sides.first);
+    item.siblings.emplace_back().value = EncodeLocks(sides.second);
+    const auto read = DecodeLocks(item);
+    ASSERT_TRUE(read.ok());
+    EXPECT_EQ(read->sessions, later.sessions);
+    EXPECT_EQ(read->locks.Of(7).locks(), later.locks.Of(7).locks());
+    EXPECT_EQ(read->locks.size(), 2u);
+  }
+}
+
+TEST(LockRecord, LocalFirstMountThatASideLacksCountsAsKeeper) {
+  LockRecord record = Some();
+  record.sessions[7].node = 1;
+  client::Item item;
+  item.siblings.emplace_back().value = EncodeLocks(record);
+  EXPECT_EQ(DecodeLocks(item)->sessions, record.sessions);
+  item.siblings.emplace_back();
+  const auto read = DecodeLocks(item);
+  ASSERT_TRUE(read.ok());
+  EXPECT_TRUE(read->sessions.at(7).keeps);
+  EXPECT_FALSE(read->sessions.at(8).keeps) << "a quorum mount would not answer";
+  EXPECT_EQ(read->locks.locks(), record.locks.locks());
+}
+
 TEST(LockRecord, AnyBytesAreReadOrRefused) {
   std::mt19937 random(3);
   const Bytes good = EncodeLocks(Some());

@@ -21,6 +21,26 @@ bool IsOffline(const client::LocalReplica* replica) {
 
 }  // namespace
 
+EntryOwner LockStore::self() const {
+  const client::LocalReplica* const replica = client_->local_replica();
+  const bool can_correct = replica != nullptr && !replica->is_read_only();
+  return {.session = session_, .node = can_correct ? replica->node_id() : 0};
+}
+
+Task<FsResult<LockStore::Stored>> LockStore::Load(InodeRef ref) {
+  client::ItemKey key(keys::DirectoryPk(ref.home), keys::Lock(ref.ino));
+  const auto item = co_await client_->Get(std::move(key));
+  KVFS_CO_RETURN_IF_ERROR(ToErrno(item.status()));
+  Stored stored;
+  if (item->has_value()) {
+    Result<LockRecord> record = DecodeLocks(**item);
+    KVFS_CO_RETURN_IF_ERROR(ToErrno(record.status()));
+    stored.record = std::move(*record);
+    stored.version = (*item)->version;
+  }
+  co_return stored;
+}
+
 Task<void> LockStore::FetchRevocations() {
   client::LocalReplica* const replica = client_->local_replica();
   const int64_t until = env_.clock->MonotonicMicros() + kReconnectMicros;
@@ -67,32 +87,24 @@ Task<Errno> LockStore::Read(LockedFile* file, bool may_be_old) {
     may_be_old = may_be_old && file->mine.empty() && !file->is_unclear && !file->kept.is_kept();
   }
   file->is_known = false;
-  client::ItemKey key(keys::DirectoryPk(file->ref.home), keys::Lock(file->ref.ino));
   Status refreshed;
   if (policy_.commits_to_journal && !may_be_old) {
     refreshed = co_await RefreshReplica(file);
   }
-  Result<std::optional<client::Item>> item = std::optional<client::Item>();
+  FsResult<Stored> stored = Stored();
   if (refreshed.ok()) {
-    item = co_await client_->Get(std::move(key));
+    stored = co_await Load(file->ref);
   } else {
-    item = refreshed;
+    stored = ToErrno(refreshed);
   }
-  if (!item.ok()) {
+  if (!stored.ok()) {
     // Nor can others read and write perhaps, or renew: their leases begin anew.
     file->seen.Clear();
-    co_return ToErrno(item.error());
+    co_return stored.error();
   }
-  file->record = {};
-  file->version = {};
-  if (item->has_value()) {
-    auto record = DecodeLocks(**item);
-    if (!record.ok()) {
-      co_return ToErrno(record.status());
-    }
-    file->record = std::move(*record);
-    file->version = (*item)->version;
-  }
+  file->record = std::move(stored->record);
+  file->version = stored->version;
+  file->has_asked = file->has_asked && file->record.wanted;
   file->is_known = true;
   const int64_t now = env_.clock->MonotonicMicros();
   {
@@ -108,6 +120,12 @@ Task<Errno> LockStore::Read(LockedFile* file, bool may_be_old) {
   }
   file->seen.Observe(file->record.sessions, now);
   NoteLoss(file);
+  const EntryOwner owner = self();
+  if (std::lock_guard lock(table_->mutex);
+      HasOutdatedEntry(file->record, owner, file->mine, file->kept.is_kept())) {
+    file->is_unclear = true;  // so that a renewal corrects it if the caller writes nothing
+  }
+  AdoptEndedSessions(owner, &file->record);
   co_return Errno();
 }
 
@@ -153,9 +171,11 @@ Task<Errno> LockStore::Write(LockedFile* file, LockList mine, Others others) {
   const bool keep = table_->MayKeep(*file, mine);
   if (!mine.empty() || keep) {
     next.locks.Add(mine);
-    next.sessions[session_] = {renewals_.fetch_add(1),
-                               static_cast<uint32_t>(options_.lease_micros / 1000), keep, 0,
-                               options_.machine};
+    next.sessions[session_] = {.renewals = renewals_.fetch_add(1),
+                               .lease_millis = static_cast<uint32_t>(options_.lease_micros / 1000),
+                               .keeps = keep,
+                               .machine = options_.machine,
+                               .node = self().node};
   }
   if (next.locks.size() > options_.max_locks && next.locks.size() > file->record.locks.size()) {
     co_return Errno(ENOLCK);
@@ -269,6 +289,32 @@ Task<Errno> LockStore::WriteMine(LockedFile* file) {
   co_return Errno(EIO);
 }
 
+Task<FsResult<bool>> LockStore::HasOwnEntry(InodeRef ref) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Stored stored, co_await Load(ref));
+  co_return HasEntryOf(stored.record, self());
+}
+
+Task<Errno> LockStore::CorrectOwnEntry(LockedFile* file) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Stored stored, co_await Load(file->ref));
+  // A machine without a majority sees its old copy of the trunk again when another has moved the
+  // correction there. The two would go on correcting each other.
+  if (stored.version == file->corrected) {
+    co_return Errno();
+  }
+  const EntryOwner owner = self();
+  {
+    std::lock_guard lock(table_->mutex);
+    const bool keeps = file->kept.StaysKept(stored.record);
+    if (file->is_local || !HasOutdatedEntry(stored.record, owner, file->mine, keeps)) {
+      co_return Errno();
+    }
+    file->is_stale = true;
+    file->is_unclear = true;
+  }
+  file->corrected = stored.version;
+  co_return co_await WriteMine(file);
+}
+
 bool LockStore::TakeAway(LockedFile* file, uint64_t session, int64_t* again_micros) {
   const int64_t now = env_.clock->MonotonicMicros();
   // Offline, no renewal can arrive, so waiting for the lease would end the same way.
@@ -287,9 +333,7 @@ bool LockStore::TakeAway(LockedFile* file, uint64_t session, int64_t* again_micr
   // mount cannot tell, and gives it a quarter of the lease.
   const LockSession& holder = file->record.sessions.at(session);
   const bool is_idle = holder.idle_node != 0;
-  const bool is_gone =
-      is_idle && replica != nullptr &&
-      (holder.idle_node == replica->node_id() || replica->IsAbsent(holder.idle_node));
+  const bool is_gone = is_idle && replica != nullptr && replica->IsAbsent(holder.idle_node);
   const int64_t left =
       *end - now - (is_idle && replica == nullptr ? int64_t{holder.lease_millis} * 750 : 0);
   if (left > 0 && !is_offline && !is_gone) {
@@ -319,11 +363,13 @@ Task<Errno> LockStore::AskToTell(LockedFile* file, bool* is_told, int64_t* again
       others = Others::kFewer;
     }
   }
-  if (file->record.wanted && others == Others::kAsked) {
+  // A request that was there before may have arrived while the keeper's machine had no mount.
+  if (file->has_asked && others == Others::kAsked) {
     co_return Errno();
   }
   const Errno written = co_await Write(file, table_->Mine(*file), others);
   *is_told = written.ok() && !IsKeptByOthers(file->record, session_);
+  file->has_asked = written.ok() && !*is_told;
   co_return written == Errno(EAGAIN) ? Errno() : written;  // it is looked at again
 }
 

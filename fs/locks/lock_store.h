@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "fs/locks/lock_table.h"
+#include "fs/locks/own_entry.h"
 #include "fs/model/errno.h"
 #include "fs/model/mount_policy.h"
 
@@ -23,6 +24,8 @@ class LockStore {
   void SetLossListener(std::function<void(Ino)> listener) { on_loss_ = std::move(listener); }
   // Has another mount that keeps the locks write them into the item. EAGAIN: it has not.
   Task<Errno> HaveTold(LockedFilePtr file);
+  // Whether this machine's copy of the item has an entry of this mount.
+  Task<FsResult<bool>> HasOwnEntry(InodeRef ref);
 
   // REQUIRES for the rest: file->storing held.
 
@@ -35,11 +38,21 @@ class LockStore {
   Task<Errno> Write(LockedFile* file, LockList mine, Others others);
   // Writes file->mine, and retries after a lost race.
   Task<Errno> WriteMine(LockedFile* file);
+  // Does that if this machine's copy of the item has an outdated entry of this mount.
+  Task<Errno> CorrectOwnEntry(LockedFile* file);
   // Removes the session's locks from file->record if its lease is over, and returns whether it was.
   // Otherwise it may lower `*again_micros`, the time until the next look.
   bool TakeAway(LockedFile* file, uint64_t session, int64_t* again_micros);
 
  private:
+  struct Stored {
+    LockRecord record;
+    client::VersionId version;
+  };
+
+  EntryOwner self() const;
+  // Reads the item as the client shows it.
+  Task<FsResult<Stored>> Load(InodeRef ref);
   // Fetches the journals of the machines that answer soon. A machine without a majority records a
   // revocation only there, so a renewal would succeed in spite of it.
   Task<void> FetchRevocations();

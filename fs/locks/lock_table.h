@@ -71,6 +71,8 @@ struct LockedFile {
   LockRecord record;
   client::VersionId version;
   ObservedLeases seen;
+  bool has_asked = false;       // this mount has written the request that `record` has
+  client::VersionId corrected;  // of the last item in which it has corrected its entry
 
   // Guarded by LockTable::mutex.
   LockList mine;             // what processes here were told that they hold
@@ -124,6 +126,8 @@ struct LockTable {
   PauseDetector pauses;  // ticked by LockManager::Renew
   HandOvers hand_overs;
   std::map<Ino, LockedFilePtr> files;
+  // The files whose entry is being checked, and whether the item has changed since it was read.
+  std::map<Ino, bool> checks;
 };
 
 }  // namespace kvfs::fs

@@ -79,8 +79,8 @@ void VfsImpl::OnChanges(const std::vector<client::Change>& changes) {
     for (const Ino ino : meaning.offline_locks) {
       locks_->BreakLease(ino);
     }
-    for (const Ino ino : meaning.locks) {
-      locks_->Changed(ino);
+    for (const InodeRef ref : meaning.locks | std::views::values) {
+      locks_->Changed(ref, meaning.offline_locks.contains(ref.ino));
     }
     if (!meaning.homes.empty() || meaning.everything) {
       locks_->ChangedAny();

@@ -43,7 +43,7 @@ void Understand(Ino home, ByteView ck, bool is_from_journal, ForeignChanges* mea
       break;
     case keys::Tag::kLock:
       if (const auto ino = keys::ParseOwner(ck)) {
-        meaning->locks.insert(*ino);
+        meaning->locks[*ino] = {.ino = *ino, .home = home};
         if (is_from_journal) {
           meaning->offline_locks.insert(*ino);
         }

@@ -18,7 +18,7 @@ struct ForeignChanges {
   std::set<std::pair<Ino, Bytes>> names;  // (directory, name)
   std::set<Ino> attributes;               // and nothing else of the inode
   std::set<Ino> contents;                 // perhaps the content, and the attributes
-  std::set<Ino> locks;                    // who has locked the file
+  std::map<Ino, InodeRef> locks;          // who has locked the file
   std::set<Ino> offline_locks;            // those of `locks` that no majority has decided
   std::set<Ino> homes;                    // perhaps anything of what lies under these pks
   std::vector<InodeRef> records;          // that were written or erased

@@ -28,7 +28,8 @@ TEST(ForeignChanges, KeysAreWhatTheyMean) {
   EXPECT_EQ(Of({keys::Block(kFile, 3, 4)}).contents, std::set<Ino>{kFile});
   EXPECT_EQ(Of({keys::Link(kFile, 3)}).attributes, std::set<Ino>{kFile});
   EXPECT_EQ(Of({keys::Xattr(kFile, "user.a")}).attributes, std::set<Ino>{kFile});
-  EXPECT_EQ(Of({keys::Lock(kFile)}).locks, std::set<Ino>{kFile});
+  const std::map<Ino, InodeRef> locked{{kFile, {.ino = kFile, .home = kHome}}};
+  EXPECT_EQ(Of({keys::Lock(kFile)}).locks, locked);
   EXPECT_TRUE(Of({keys::Lock(kFile)}).attributes.empty());
   const ForeignChanges both = Of({keys::Xattr(kFile, "user.a"), keys::Inode(kFile)});
   EXPECT_TRUE(both.attributes.empty()) << "told once";
