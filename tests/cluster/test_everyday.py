@@ -48,8 +48,9 @@ class Conflicts(unittest.TestCase):
         self.assertIn(f".conflict-{copy['machine'][:20]}-", copy["path"])
         self.assertEqual(self.on("kvfs resolve listed", code=2).splitlines(), lines)
         self.assertRegex(self.on("kvfs status ."), r"\d conflicts")
-        self.assertIn("pass --git", self.on("kvfs resolve listed --newest", code=2))
-        self.assertEqual([one["type"] for one in self.items("listed")], ["repository"])
+        said = self.on("kvfs resolve listed --newest", code=2)
+        self.assertIn("pass --git", said)
+        self.assertEqual([one["type"] for one in self.items("listed")], ["repository"], said)
         self.on("kvfs resolve listed --git")
         self.assertEqual(self.on("kvfs conflicts listed"), "no conflicts\n")
 
