@@ -21,12 +21,14 @@ inline constexpr size_t kMaxListedFiles = 1'000'000;
 class BlockingStore {
  public:
   using Listing = std::vector<journal::vault::Listed>;
+  using FileRange = journal::vault::FileRange;
+  using Pieces = journal::vault::Pieces;
 
   virtual ~BlockingStore() = default;
 
   // These are as in Storage, but their paths are those of the machine or server.
   virtual Result<Listing> List(const std::string& directory) = 0;
-  virtual Result<Bytes> Read(const std::string& path, uint64_t offset, uint64_t size) = 0;
+  virtual Result<Pieces> ReadRanges(const std::vector<FileRange>& ranges) = 0;
   virtual Status Create(const std::string& path, ByteView content) = 0;
   virtual Status MakeDirectory(const std::string& directory) = 0;
   virtual Status Delete(const std::string& path) = 0;

@@ -55,28 +55,15 @@ class DirectoryStore final : public BlockingStore {
     return listing;
   }
 
-  Result<Bytes> Read(const std::string& path, uint64_t offset, uint64_t size) override {
-    // Whoever has the disk may have put a FIFO there.
-    const UniqueFd file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC));
-    struct stat found{};
-    if (!file.valid() || fstat(file.get(), &found) != 0) {
-      return ErrnoToStatus(errno, "open", path);
-    }
-    const uint64_t length = S_ISREG(found.st_mode) ? found.st_size : 0;
-    Bytes bytes(std::min(size, length - std::min(length, offset)), '\0');
-    for (size_t done = 0; done < bytes.size();) {
-      const size_t block = std::min(kDiskBlockBytes, bytes.size() - done);
-      KVFS_RETURN_IF_ERROR(gate_(block));
-      const ssize_t got = pread(file.get(), &bytes[done], block, static_cast<off_t>(offset + done));
-      if (got < 0) {
-        return ErrnoToStatus(errno, "read", path);
+  Result<Pieces> ReadRanges(const std::vector<FileRange>& ranges) override {
+    Pieces pieces;
+    for (const FileRange& range : ranges) {
+      const Status read = pieces.emplace_back(Read(range.path, range.offset, range.size)).status();
+      if (!read.ok() && read.code() != Code::kNotFound) {
+        return read;
       }
-      if (got == 0) {
-        bytes.resize(done);
-      }
-      done += got;
     }
-    return bytes;
+    return pieces;
   }
 
   Status Create(const std::string& path, ByteView content) override {
@@ -113,6 +100,30 @@ class DirectoryStore final : public BlockingStore {
   }
 
  private:
+  Result<Bytes> Read(const std::string& path, uint64_t offset, uint64_t size) {
+    // Whoever has the disk may have put a FIFO there.
+    const UniqueFd file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC));
+    struct stat found{};
+    if (!file.valid() || fstat(file.get(), &found) != 0) {
+      return ErrnoToStatus(errno, "open", path);
+    }
+    const uint64_t length = S_ISREG(found.st_mode) ? found.st_size : 0;
+    Bytes bytes(std::min(size, length - std::min(length, offset)), '\0');
+    for (size_t done = 0; done < bytes.size();) {
+      const size_t block = std::min(kDiskBlockBytes, bytes.size() - done);
+      KVFS_RETURN_IF_ERROR(gate_(block));
+      const ssize_t got = pread(file.get(), &bytes[done], block, static_cast<off_t>(offset + done));
+      if (got < 0) {
+        return ErrnoToStatus(errno, "read", path);
+      }
+      if (got == 0) {
+        bytes.resize(done);
+      }
+      done += got;
+    }
+    return bytes;
+  }
+
   const TransferGate gate_;
 };
 

@@ -155,10 +155,13 @@ class ThreadedStorage final : public journal::vault::Storage {
     return Perform<Result<BlockingStore::Listing>>(
         [path = PathTo(directory)](BlockingStore* store) { return store->List(path); });
   }
-  Task<Result<Bytes>> Read(std::string file, uint64_t offset, uint64_t size) override {
-    return Perform<Result<Bytes>>([path = PathTo(file), offset, size](BlockingStore* store) {
-      return store->Read(path, offset, size);
-    });
+  Task<Result<BlockingStore::Pieces>> ReadRanges(
+      std::vector<BlockingStore::FileRange> ranges) override {
+    for (BlockingStore::FileRange& range : ranges) {
+      range.path = PathTo(range.path);
+    }
+    return Perform<Result<BlockingStore::Pieces>>(
+        [wanted = std::move(ranges)](BlockingStore* store) { return store->ReadRanges(wanted); });
   }
   Task<Status> Create(std::string file, Bytes content) override {
     return Perform<Status>([path = PathTo(file), bytes = std::move(content)](BlockingStore* store) {

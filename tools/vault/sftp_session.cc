@@ -23,7 +23,6 @@ namespace kvfs::tools {
 namespace {
 
 constexpr uint32_t kSftpVersion = 3;
-constexpr uint32_t kMaxPacketBytes = 1U << 20;
 
 pid_t StartSftpProgram(std::vector<std::string> words, int socket, int errors) {
   std::vector<char*> argv;
@@ -78,12 +77,12 @@ SftpSession::~SftpSession() {
   }
 }
 
-uint32_t SftpSession::Send(sftp::Type type, ByteView arguments) {
+uint32_t SftpSession::Send(sftp::Type type, ByteView arguments, uint32_t max_reply_bytes) {
   PutBigEndian32(&output_, static_cast<uint32_t>(1 + sizeof(last_id_) + arguments.size()));
   output_ += static_cast<char>(type);
   PutBigEndian32(&output_, ++last_id_);
   output_ += arguments;
-  open_.insert(last_id_);
+  open_[last_id_] = max_reply_bytes;
   return last_id_;
 }
 
@@ -130,8 +129,11 @@ Status SftpSession::TakePackets() {
     if (!reply.has_value()) {
       return malformed;
     }
-    if (const uint32_t id = reply->id; open_.erase(id) > 0) {
-      replies_[id] = std::move(*reply);
+    if (const auto request = open_.extract(reply->id)) {
+      if (size > request.mapped()) {
+        return Status::IoError("the server sends more than it was asked for");
+      }
+      replies_[request.key()] = std::move(*reply);
     }
     rest = body.substr(size);
   }

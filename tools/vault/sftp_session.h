@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -19,6 +18,8 @@ namespace kvfs::tools {
 
 class SftpSession {
  public:
+  static constexpr uint32_t kMaxPacketBytes = 1U << 20;
+
   // Borrows the gate. Fails with kUnavailable, and with what the program has complained of.
   static Result<std::unique_ptr<SftpSession>> Start(std::vector<std::string> command,
                                                     const TransferGate* gate);
@@ -27,8 +28,8 @@ class SftpSession {
   ~SftpSession();
 
   bool can_sync() const { return can_sync_; }
-  // Queues a request, and returns its id.
-  uint32_t Send(sftp::Type type, ByteView arguments);
+  // Queues a request, and returns its id. Replies wait in memory, so a longer one is an error.
+  uint32_t Send(sftp::Type type, ByteView arguments, uint32_t max_reply_bytes = kMaxPacketBytes);
   // Waits for a reply. After a failure the session is of no use.
   Result<sftp::Reply> Await(uint32_t id);
   // Drops the replies to all open requests, also those that are yet to come.
@@ -54,7 +55,7 @@ class SftpSession {
   Bytes input_;
   uint32_t last_id_ = 0;
   bool can_sync_ = false;
-  std::set<uint32_t> open_;
+  std::map<uint32_t, uint32_t> open_;  // the limit of each reply, by id
   std::map<uint32_t, sftp::Reply> replies_;
 };
 

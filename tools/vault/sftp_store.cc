@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <deque>
 #include <filesystem>
+#include <map>
+#include <ranges>
+#include <span>
 #include <utility>
 
 #include "tools/vault/blocking_store.h"
@@ -18,7 +21,9 @@ using sftp::String;
 using sftp::Type;
 
 constexpr uint32_t kSftpBlockBytes = 32U << 10;  // what every server must take
-constexpr size_t kOpenRequests = 96;
+constexpr size_t kOpenRequests = 96;             // of whole blocks
+constexpr size_t kOpenSmallReads = 512;
+constexpr size_t kOpenFiles = 32;  // a server has a limit of handles
 constexpr uint32_t kOpenToRead = 0x01;
 constexpr uint32_t kOpenToCreate = 0x02 | 0x08 | 0x20;  // write, create, exclusive
 
@@ -53,8 +58,14 @@ class SftpStore final : public BlockingStore {
   Result<Listing> List(const std::string& directory) override {
     return InSession([&] { return ListEntries(directory); });
   }
-  Result<Bytes> Read(const std::string& path, uint64_t offset, uint64_t size) override {
-    return InSession([&] { return ReadRange(path, offset, size); });
+  Result<Pieces> ReadRanges(const std::vector<FileRange>& ranges) override {
+    return InSession([&]() -> Result<Pieces> {
+      Pieces pieces;
+      while (pieces.size() < ranges.size()) {
+        KVFS_RETURN_IF_ERROR(ReadSomeFiles(std::span(ranges).subspan(pieces.size()), &pieces));
+      }
+      return pieces;
+    });
   }
   Status Create(const std::string& path, ByteView content) override {
     return InSession([&] { return WriteNew(path, content); });
@@ -85,6 +96,23 @@ class SftpStore final : public BlockingStore {
   void Rest() override { session_.reset(); }
 
  private:
+  struct RemoteFile {
+    std::string path;
+    uint32_t opening = 0;  // the ids of the two requests
+    uint32_t looking = 0;
+    Bytes handle;    // as a request has it; empty if it is not open
+    Status absence;  // kNotFound, or OK
+    uint64_t size = 0;
+  };
+  // A part of a range, for one request.
+  struct Block {
+    const RemoteFile* file = nullptr;
+    uint64_t offset = 0;  // in the file
+    uint32_t size = 0;
+    size_t piece = 0;
+    uint64_t start = 0;  // in the piece
+  };
+
   static Status StatusIn(const Status& status) { return status; }
   template <typename T>
   static Status StatusIn(const Result<T>& result) {
@@ -138,40 +166,101 @@ class SftpStore final : public BlockingStore {
     return Status::IoError(directory + " on the server has too many entries");
   }
 
-  Result<Bytes> ReadRange(const std::string& path, uint64_t offset, uint64_t size) {
-    const uint32_t opening =
-        session_->Send(Type::kOpen, String(path) + Number32(kOpenToRead) + Number32(0));
-    const uint32_t looking = session_->Send(Type::kStat, String(path));
-    KVFS_ASSIGN_OR_RETURN(const Reply opened, Finish(opening, Type::kHandle, "read", path));
-    KVFS_ASSIGN_OR_RETURN(const Reply found, Finish(looking, Type::kAttributes, "read", path));
-    size = std::min(size, found.size - std::min(found.size, offset));
-    Bytes bytes;
-    std::deque<std::pair<uint32_t, uint32_t>> blocks;  // the id and size of each request
-    for (uint64_t asked = 0; bytes.size() < size;) {
-      while (asked < size && blocks.size() < kOpenRequests) {
-        const auto block = static_cast<uint32_t>(std::min<uint64_t>(kSftpBlockBytes, size - asked));
-        KVFS_RETURN_IF_ERROR(gate_(block));
-        const Bytes request = String(opened.text) + Number64(offset + asked) + Number32(block);
-        blocks.emplace_back(session_->Send(Type::kRead, request), block);
-        KVFS_RETURN_IF_ERROR(session_->Flush());
-        asked += block;
+  Status AwaitOpening(RemoteFile* file) {
+    KVFS_ASSIGN_OR_RETURN(const Reply opened, session_->Await(file->opening));
+    KVFS_ASSIGN_OR_RETURN(const Reply found, session_->Await(file->looking));
+    Status status = Expect(opened, Type::kHandle, "read", file->path);
+    if (status.ok()) {
+      file->handle = String(opened.text);
+      file->size = found.size;
+      status = Expect(found, Type::kAttributes, "read", file->path);
+    }
+    if (status.code() == Code::kNotFound) {
+      file->absence = std::exchange(status, Status::Ok());
+    }
+    return status;
+  }
+
+  // Appends the pieces of the first ranges, as far as their files can be open at once.
+  Status ReadSomeFiles(std::span<const FileRange> ranges, Pieces* pieces) {
+    std::map<std::string, RemoteFile> files;
+    size_t count = 0;
+    for (; count < ranges.size(); ++count) {
+      const std::string& path = ranges[count].path;
+      if (files.contains(path)) {
+        continue;
       }
-      const auto [id, wanted] = blocks.front();
-      blocks.pop_front();
-      KVFS_ASSIGN_OR_RETURN(const Reply data, session_->Await(id));
-      if (IsEnd(data) || (data.type == Type::kData && data.text.empty())) {
+      if (files.size() == kOpenFiles) {
         break;
       }
-      KVFS_RETURN_IF_ERROR(Expect(data, Type::kData, "read", path));
-      bytes.append(data.text, 0, wanted);
-      if (data.text.size() < wanted) {  // the later blocks no longer fit on
-        session_->ForgetOpen();
-        blocks.clear();
-        asked = bytes.size();
+      RemoteFile& file = files[path];
+      file.path = path;
+      file.opening =
+          session_->Send(Type::kOpen, String(path) + Number32(kOpenToRead) + Number32(0));
+      file.looking = session_->Send(Type::kStat, String(path));
+    }
+    for (RemoteFile& file : files | std::views::values) {
+      KVFS_RETURN_IF_ERROR(AwaitOpening(&file));
+    }
+    std::deque<Block> blocks;
+    for (const FileRange& range : ranges.first(count)) {
+      const RemoteFile& file = files.at(range.path);
+      if (!file.absence.ok()) {
+        pieces->emplace_back(file.absence);
+        continue;
+      }
+      const uint64_t size = std::min(range.size, file.size - std::min(file.size, range.offset));
+      for (uint64_t start = 0; start < size; start += kSftpBlockBytes) {
+        const auto part = static_cast<uint32_t>(std::min<uint64_t>(kSftpBlockBytes, size - start));
+        blocks.push_back({&file, range.offset + start, part, pieces->size(), start});
+      }
+      pieces->emplace_back(Bytes(size, '\0'));
+    }
+    KVFS_RETURN_IF_ERROR(ReadBlocks(std::move(blocks), pieces));
+    for (const RemoteFile& file : files | std::views::values) {
+      if (!file.handle.empty()) {
+        session_->Send(Type::kClose, file.handle);
       }
     }
-    session_->Send(Type::kClose, String(opened.text));
-    return bytes;
+    return Status::Ok();
+  }
+
+  // Fills the pieces, and cuts them where their files end.
+  Status ReadBlocks(std::deque<Block> unasked, Pieces* pieces) {
+    constexpr uint32_t kStatusBytes = 4096;
+    std::deque<std::pair<uint32_t, Block>> asked;  // with the id
+    uint64_t asked_bytes = 0;
+    while (!unasked.empty() || !asked.empty()) {
+      for (; !unasked.empty() && asked.size() < kOpenSmallReads &&
+             asked_bytes < kOpenRequests * kSftpBlockBytes;
+           unasked.pop_front()) {
+        const Block& next = unasked.front();
+        KVFS_RETURN_IF_ERROR(gate_(next.size));
+        const Bytes request = next.file->handle + Number64(next.offset) + Number32(next.size);
+        asked.emplace_back(session_->Send(Type::kRead, request, next.size + kStatusBytes), next);
+        asked_bytes += next.size;
+        KVFS_RETURN_IF_ERROR(session_->Flush());
+      }
+      auto [id, block] = asked.front();
+      asked.pop_front();
+      asked_bytes -= block.size;
+      KVFS_ASSIGN_OR_RETURN(const Reply data, session_->Await(id));
+      Bytes& bytes = *(*pieces)[block.piece];
+      const bool is_end = IsEnd(data) || (data.type == Type::kData && data.text.empty());
+      if (is_end || block.start >= bytes.size()) {
+        bytes.resize(std::min<uint64_t>(block.start, bytes.size()));
+        continue;
+      }
+      KVFS_RETURN_IF_ERROR(Expect(data, Type::kData, "read", block.file->path));
+      const auto got = static_cast<uint32_t>(data.text.copy(&bytes[block.start], block.size));
+      if (got < block.size) {  // a server may send less
+        block.offset += got;
+        block.start += got;
+        block.size -= got;
+        unasked.push_front(block);
+      }
+    }
+    return Status::Ok();
   }
 
   Status WriteNew(const std::string& path, ByteView content) {

@@ -4,6 +4,16 @@
 #include <utility>
 
 namespace kvfs::journal::vault {
+namespace {
+
+// Returns the end of a file, which holds most tails whole.
+FileRange EndOfFile(const std::string& path, uint64_t size) {
+  constexpr uint64_t kUsualTailBytes = 16U << 10;
+  const uint64_t guess = std::min(size, kUsualTailBytes);
+  return {path, size - guess, guess};
+}
+
+}  // namespace
 
 Status Catalog::Load() {
   const size_t prefix = notes_->KeyOf(Note::kFile).size();
@@ -159,10 +169,8 @@ Task<Result<Catalog::Listing>> Catalog::List(std::string directory) {
   co_return listing;
 }
 
-Task<Result<std::optional<Bytes>>> Catalog::ReadTail(std::string path, uint64_t size) {
-  constexpr uint64_t kUsualTailBytes = 16U << 10;
-  const uint64_t guess = std::min(size, kUsualTailBytes);
-  KVFS_CO_ASSIGN_OR_RETURN(Bytes end, co_await storage_->Read(path, size - guess, guess));
+Task<Result<std::optional<Bytes>>> Catalog::CompleteTail(std::string path, uint64_t size,
+                                                         Bytes end) {
   const std::optional<uint64_t> wanted = TailBytes(end);
   if (!wanted.has_value() || *wanted > size) {
     co_return std::optional<Bytes>();
@@ -176,7 +184,10 @@ Task<Result<std::optional<Bytes>>> Catalog::ReadTail(std::string path, uint64_t 
 
 Task<Result<bool>> Catalog::ReadTrailer(std::string path, pb::Trailer* trailer) {
   const pb::KnownFile& known = files_.at(path);
-  KVFS_CO_ASSIGN_OR_RETURN(const auto tail, co_await ReadTail(path, known.size()));
+  const FileRange range = EndOfFile(path, known.size());
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes end, co_await storage_->Read(path, range.offset, range.size));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto tail,
+                           co_await CompleteTail(path, known.size(), std::move(end)));
   const pb::Key* const key = keyring_->Find(known.key_id());
   if (!tail.has_value() || key == nullptr) {
     co_return false;
@@ -188,51 +199,73 @@ Task<Result<bool>> Catalog::ReadTrailer(std::string path, pb::Trailer* trailer) 
   co_return file.ok();
 }
 
+bool Catalog::IsNew(const std::string& path, uint64_t size) const {
+  const auto known = files_.find(path);
+  // A torn file may be one that is still arriving.
+  const bool is_read =
+      known != files_.end() && known->second.size() == size && IsReadable(known->second);
+  const auto refused = refused_.find(path);
+  return !is_read && (refused == refused_.end() || refused->second != size);
+}
+
 Task<Status> Catalog::Learn(const Listing* listing) {
+  constexpr size_t kEndsPerCall = 256;
   if (std::exchange(refused_at_, keyring_->version()) != keyring_->version()) {
     refused_.clear();
   }
-  for (const auto& [path, size] : *listing) {
-    const auto known = files_.find(path);
-    const bool is_known = known != files_.end() && known->second.size() == size;
-    // A torn file may be one that is still arriving.
-    if ((is_known && IsReadable(known->second)) ||
-        (refused_.contains(path) && refused_[path] == size)) {
-      continue;
-    }
-    const auto tail = co_await ReadTail(path, size);
-    if (tail.status().code() == Code::kNotFound) {
-      continue;  // another machine has just freed it
-    }
-    KVFS_CO_RETURN_IF_ERROR(tail.status());
-    if (known != files_.end() && IsReliable(known->second)) {
-      ++setbacks_;
-      ++losses_;
-    }
-    if (!tail->has_value()) {
-      pb::KnownFile torn;
-      torn.set_size(size);
-      torn.set_seen_millis(clock_->WallNanos() / 1'000'000);
-      torn.set_is_torn(true);
-      if (!is_known) {
-        KVFS_CO_RETURN_IF_ERROR(Put(path, std::move(torn)));
+  for (auto next = listing->begin(); next != listing->end();) {
+    std::vector<FileRange> ranges;
+    for (; next != listing->end() && ranges.size() < kEndsPerCall; ++next) {
+      if (IsNew(next->first, next->second)) {
+        ranges.push_back(EndOfFile(next->first, next->second));
       }
-      continue;
     }
-    KVFS_CO_ASSIGN_OR_RETURN(const pb::Key* const key,
-                             keyring_->Accept(*KeyIdOf(path, **tail), path));
-    Result<DataFile> file = key != nullptr ? OpenTail(path, size, **tail, *key)
-                                           : Status::NotFound("the file's key is unknown");
-    if (file.ok()) {
-      are_packs_outdated_ |=
-          !file->trailer.batch().packs().empty() || !file->trailer.batch().retired().empty();
-      KVFS_CO_RETURN_IF_ERROR(Add(std::move(*file), size, *key));
-      continue;
+    if (ranges.empty()) {
+      break;
     }
-    refused_[path] = size;
-    KVFS_CO_RETURN_IF_ERROR(Refuse(path, size, *KeyIdOf(path, **tail)));
+    KVFS_CO_ASSIGN_OR_RETURN(Pieces ends, co_await storage_->ReadRanges(ranges));
+    for (size_t i = 0; i < ranges.size(); ++i) {
+      const std::string& path = ranges[i].path;
+      Result<std::optional<Bytes>> tail = std::optional<Bytes>();
+      if (ends[i].ok()) {
+        tail = co_await CompleteTail(path, listing->at(path), std::move(*ends[i]));
+      }
+      if (!ends[i].ok() || tail.status().code() == Code::kNotFound) {
+        continue;  // another machine has just freed it
+      }
+      KVFS_CO_RETURN_IF_ERROR(tail.status());
+      KVFS_CO_RETURN_IF_ERROR(TakeTail(path, listing->at(path), *tail));
+    }
   }
   co_return Status::Ok();
+}
+
+Status Catalog::TakeTail(const std::string& path, uint64_t size, const std::optional<Bytes>& tail) {
+  const auto known = files_.find(path);
+  if (known != files_.end() && IsReliable(known->second)) {
+    ++setbacks_;
+    ++losses_;
+  }
+  if (!tail.has_value()) {
+    if (known != files_.end() && known->second.size() == size) {
+      return Status::Ok();
+    }
+    pb::KnownFile torn;
+    torn.set_size(size);
+    torn.set_seen_millis(clock_->WallNanos() / 1'000'000);
+    torn.set_is_torn(true);
+    return Put(path, std::move(torn));
+  }
+  KVFS_ASSIGN_OR_RETURN(const pb::Key* const key, keyring_->Accept(*KeyIdOf(path, *tail), path));
+  Result<DataFile> file = key != nullptr ? OpenTail(path, size, *tail, *key)
+                                         : Status::NotFound("the file's key is unknown");
+  if (file.ok()) {
+    are_packs_outdated_ |=
+        !file->trailer.batch().packs().empty() || !file->trailer.batch().retired().empty();
+    return Add(std::move(*file), size, *key);
+  }
+  refused_[path] = size;
+  return Refuse(path, size, *KeyIdOf(path, *tail));
 }
 
 Status Catalog::Refuse(const std::string& path, uint64_t size, ByteView key_id) {

@@ -63,9 +63,12 @@ class Catalog {
   using Listing = std::map<std::string, uint64_t>;  // sizes by path
 
   Task<Result<Listing>> List(std::string directory);
-  // Reads the files that it does not know.
+  bool IsNew(const std::string& path, uint64_t size) const;
+  // Reads the tails of the new files.
   Task<Status> Learn(const Listing* listing);
-  Task<Result<std::optional<Bytes>>> ReadTail(std::string path, uint64_t size);
+  // Reads what `end` lacks of the file's tail. Returns nullopt if the file is torn.
+  Task<Result<std::optional<Bytes>>> CompleteTail(std::string path, uint64_t size, Bytes end);
+  Status TakeTail(const std::string& path, uint64_t size, const std::optional<Bytes>& tail);
   // Keeps a former member's file as *void*, so that a checkpoint retires it. Forgets any other.
   Status Refuse(const std::string& path, uint64_t size, ByteView key_id);
   Status ForgetUnlisted(const std::string& directory, const Listing& listing);

@@ -31,6 +31,7 @@ struct SimPlace {
   int64_t max_delay_micros = 20'000;
   uint64_t calls = 0;
   uint64_t calls_that_change = 0;
+  uint64_t read_bytes = 0;
   uint64_t written_bytes = 0;
   std::function<void()> on_deleted;  // may be empty
   env::Scheduler* scheduler = nullptr;
@@ -53,14 +54,21 @@ class SimStorage final : public Storage {
     co_return listing;
   }
 
-  Task<Result<Bytes>> Read(std::string path, uint64_t offset, uint64_t size) override {
+  Task<Result<Pieces>> ReadRanges(std::vector<FileRange> ranges) override {
     const Status reached = co_await Reach();
     KVFS_CO_RETURN_IF_ERROR(reached);
-    const auto file = place_->files.find(path);
-    if (file == place_->files.end()) {
-      co_return Status::NotFound(path + " is not there");
+    Pieces pieces;
+    for (const auto& [path, offset, size] : ranges) {
+      const auto file = place_->files.find(path);
+      if (file == place_->files.end()) {
+        pieces.emplace_back(Status::NotFound(path + " is not there"));
+        continue;
+      }
+      pieces.emplace_back(
+          file->second.substr(std::min<uint64_t>(offset, file->second.size()), size));
+      place_->read_bytes += pieces.back()->size();
     }
-    co_return file->second.substr(std::min<uint64_t>(offset, file->second.size()), size);
+    co_return pieces;
   }
 
   // Others see the first part of the file while the rest is on its way.

@@ -17,14 +17,25 @@ struct Listed {
   uint64_t size = 0;
 };
 
+struct FileRange {
+  std::string path;
+  uint64_t offset = 0;
+  uint64_t size = 0;
+};
+
+// The bytes of each range, fewer only at the end of its file; or kNotFound if there is no file.
+using Pieces = std::vector<Result<Bytes>>;
+
 class Storage {
  public:
   virtual ~Storage() = default;
 
   // Lists a directory, or the top for "". Fails with kNotFound if it does not exist.
   virtual Task<Result<std::vector<Listed>>> List(std::string directory) = 0;
-  // Returns fewer bytes only at the end of the file. Fails with kNotFound if there is none.
-  virtual Task<Result<Bytes>> Read(std::string path, uint64_t offset, uint64_t size) = 0;
+  // The ranges share their round trips. Those of one file should be next to each other.
+  virtual Task<Result<Pieces>> ReadRanges(std::vector<FileRange> ranges) = 0;
+  // Returns the piece of one range.
+  Task<Result<Bytes>> Read(std::string path, uint64_t offset, uint64_t size);
   // Writes and syncs a new file. Fails with kAlreadyExists; any other failure may leave a part.
   virtual Task<Status> Create(std::string path, Bytes content) = 0;
   // These two succeed if there is nothing to do. "" is the top, whose parent must exist.
