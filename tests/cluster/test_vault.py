@@ -250,14 +250,16 @@ class OneMachine(VaultCase):
         self.kvfs(1, "sync")
         self.assert_recovers()
 
-    def test_recovery_of_many_directories_does_not_read_the_vault_many_times(self):
+    def test_recovery_of_many_directories_and_links_reads_the_vault_once(self):
+        self.m.path(1, "links").mkdir()
         for number in range(480):  # together more than the reader keeps in memory
             self.m.path(1, f"d{number}").mkdir()
-            self.m.path(1, f"d{number}", "file").write_bytes(os.urandom(200 << 10))
+            self.m.path(1, f"d{number}", "file").write_bytes(os.urandom((200 if number % 40 else 1200) << 10))
+            os.link(self.m.path(1, f"d{number}", "file"), self.m.path(1, "links", str(number)))
         self.add()
         script = 'kvfs recover "$1" "$2" <"$0" >&2 && grep rchar /proc/$$/io'
         read = self.m.run(1, "sh", "-c", script, self.phrase, self.place, self.m.base / "back").stdout
-        self.assertLess(int(read.split()[1]), 4 * self.size())  # once, and two small windows for each file
+        self.assertLess(int(read.split()[1]), 1.2 * self.size())
 
     def test_removed_vault_is_left_alone(self):
         self.add()

@@ -80,7 +80,7 @@ class ScratchStore {
     }
     directory_ = directory;
     node::NodeOptions options;
-    options.memory_bytes = 64U << 20;
+    options.memory_bytes = kMemoryBytes;
     options.encryption_key = key_;
     KVFS_ASSIGN_OR_RETURN(node_, BlockingWait(node::Node::Open(options, env, directory_ + "/a")));
     return Status::Ok();
@@ -92,10 +92,13 @@ class ScratchStore {
   Status CopyTo(ExportRequest* request) {
     request->data_directory = directory_ + "/b";
     request->key = key_;
+    request->memory_bytes = kMemoryBytes;
     return BlockingWait(node_->Checkpoint(request->data_directory));
   }
 
  private:
+  static constexpr uint64_t kMemoryBytes = 64U << 20;
+
   const std::shared_ptr<const SecretKey> key_ = std::make_shared<SecretKey>(SecretKey::Random());
   std::string directory_;
   std::unique_ptr<node::Node> node_;
@@ -173,8 +176,9 @@ Result<bool> WriteRecovered(Recovery* recovery, ScratchStore* scratch, const std
   ExportRequest request;
   KVFS_RETURN_IF_ERROR(scratch->CopyTo(&request));
   request.target = target;
+  request.read_ahead = recovery->chunks();
   request.read_chunk = [&](Bytes id) -> Task<Result<Bytes>> {
-    Result<Bytes> data = co_await recovery->ReadChunk(std::move(id));
+    Result<Bytes> data = co_await recovery->chunks()->Read(std::move(id));
     const Code code = data.status().code();
     if (code == Code::kNotFound || code == Code::kCorruption) {
       co_return Status::Corruption(data.status().message());
@@ -201,6 +205,7 @@ Result<bool> WriteRecovered(Recovery* recovery, ScratchStore* scratch, const std
     PrintError(kRecoverProgram, problem.message);
   };
   const Result<ExportCounts> counts = Export(request);
+  BlockingWait(recovery->chunks()->Cancel());
   line.Clear();
   if (!outage.ok()) {
     return Status(outage.code(), outage.message() + "; empty " + target + ", and try again");

@@ -11,11 +11,30 @@ constexpr uint64_t kLargeWindowBytes = 4U << 20;
 constexpr uint64_t kSmallWindowBytes = 256U << 10;
 constexpr uint64_t kKeptWindowBytes = 48U << 20;
 
-// A recovery reads each of up to 2,048 small log files twice, so they must all stay. The minimum
-// bounds the length of the list.
+// The minimum bounds the length of the list.
 uint64_t CostOf(const Bytes& window) { return std::max<uint64_t>(window.size(), 16U << 10); }
 
 }  // namespace
+
+pb::Item ItemAt(const Location& location, ByteView chunk) {
+  pb::Item item;
+  item.set_digest(Bytes(chunk));
+  item.set_file(location.file());
+  item.set_offset(location.offset());
+  item.set_size(location.size());
+  return item;
+}
+
+Result<journal::pb::FetchReply> ParseReplyItem(const pb::Item& item, const Bytes& plain) {
+  journal::pb::FetchReply reply;
+  if (!reply.ParseFromString(plain)) {
+    return Status::Corruption(item.file() + " of the vault has a malformed message");
+  }
+  for (const journal::pb::Record& record : reply.records()) {
+    KVFS_RETURN_IF_ERROR(CheckRecord(record));
+  }
+  return reply;
+}
 
 ItemReader::SharedWindow ItemReader::FindWindow(const std::string& file, uint64_t offset) {
   const std::lock_guard lock(mutex_);
@@ -39,8 +58,8 @@ Task<Result<ItemReader::SharedWindow>> ItemReader::FetchWindow(std::string file,
   }
   const auto window = std::make_shared<Window>();
   {
-    // A reader that comes back to a dropped window jumps about, as an export does between small
-    // directories. Large windows would then fetch the vault many times over.
+    // A reader that comes back to a dropped window jumps about. Large windows would then fetch
+    // the vault many times over.
     const std::lock_guard lock(mutex_);
     const bool is_first = fetched_.emplace(file, offset / kLargeWindowBytes).second;
     window->size = is_first ? kLargeWindowBytes : kSmallWindowBytes;
@@ -81,26 +100,14 @@ Task<Result<Bytes>> ItemReader::Read(pb::Item item) {
 
 Task<Result<journal::pb::FetchReply>> ItemReader::ReadReply(pb::Item item) {
   KVFS_CO_ASSIGN_OR_RETURN(const Bytes plain, co_await Read(item));
-  journal::pb::FetchReply reply;
-  if (!reply.ParseFromString(plain)) {
-    co_return Status::Corruption(item.file() + " of the vault has a malformed message");
-  }
-  for (const journal::pb::Record& record : reply.records()) {
-    KVFS_CO_RETURN_IF_ERROR(CheckRecord(record));
-  }
-  co_return reply;
+  co_return ParseReplyItem(item, plain);
 }
 
 Task<Result<Bytes>> ItemReader::ReadChunk(Bytes id) {
   KVFS_CO_ASSIGN_OR_RETURN(const Catalog::Copies copies, catalog_->Locate(id));
   Result<Bytes> data = Status::NotFound("the vault lacks the chunk");
   for (const Location& location : copies.all) {
-    pb::Item item;
-    item.set_digest(id);
-    item.set_file(location.file());
-    item.set_offset(location.offset());
-    item.set_size(location.size());
-    data = co_await Read(std::move(item));
+    data = co_await Read(ItemAt(location, id));
     if (data.ok()) {
       break;
     }

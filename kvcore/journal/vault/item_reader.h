@@ -16,6 +16,10 @@
 
 namespace kvfs::journal::vault {
 
+pb::Item ItemAt(const Location& location, ByteView chunk);
+// Parses and checks the plain bytes of one of a batch's replies.
+Result<journal::pb::FetchReply> ParseReplyItem(const pb::Item& item, const Bytes& plain);
+
 class ItemReader {
  public:
   ItemReader(Storage* storage, const Catalog* catalog, env::Scheduler* scheduler)

@@ -19,6 +19,7 @@ enum class Note : char {
   kChunk = 'c',     // id -> pb::Locations
   kFile = 'f',      // path -> pb::KnownFile
   kKeysFile = 'k',  // path -> a copy
+  kMessage = 'm',   // digest -> its plain bytes; only in the store of a recovery
   kKeyring = 'r',
   kUpkeep = 'u',
 };

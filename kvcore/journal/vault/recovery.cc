@@ -1,6 +1,7 @@
 #include "kvcore/journal/vault/recovery.h"
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <utility>
 
@@ -29,19 +30,43 @@ Task<Result<std::unique_ptr<Recovery>>> Recovery::Open(Parts parts, Bytes phrase
                                                .membership = recovery->membership_.get(),
                                                .clock = parts.clock},
                                 parts.store, parts.scheduler);
+  recovery->chunks_ = std::make_unique<ReadAhead>(
+      recovery->archive_.get(), std::bind_front(&client::TreeRules::ChunksBelow, parts.rules));
   co_return std::move(recovery);
 }
 
-Task<Result<bool>> Recovery::CheckMessages(const Contents* contents) {
+Bytes Recovery::MessageKey(const pb::Item& item) const {
+  return archive_->notes.KeyOf(Note::kMessage, item.digest());
+}
+
+Task<Result<bool>> Recovery::FetchMessages(const Contents* contents) {
+  std::vector<pb::Item> items;
   for (const std::string& path : contents->chain) {
-    const pb::Batch batch = archive_->catalog.files().at(path).batch();
+    const pb::Batch& batch = archive_->catalog.files().at(path).batch();
     for (const pb::Item& item : path == contents->chain.front() ? batch.pages() : batch.replies()) {
-      const Result<Bytes> message = co_await archive_->reader.Read(item);
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_fetched, parts_.store->Contains(MessageKey(item)));
+      if (!is_fetched) {
+        items.push_back(item);
+      }
+    }
+  }
+  for (size_t next = 0, end = 0; next < items.size();) {
+    BulkRead read(archive_.get());
+    for (; end < items.size() && !read.IsFull(); ++end) {
+      read.Add(items[end]);
+    }
+    read.Start();
+    for (; next < end; ++next) {
+      Result<Bytes> message = co_await read.Open(items[next].digest());
       if (message.status().code() == Code::kCorruption) {
-        KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkDamaged(item.file()));
+        KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkDamaged(items[next].file()));
         co_return false;
       }
       KVFS_CO_RETURN_IF_ERROR(message.status());
+      const Status admitted = co_await parts_.store->Admit(message->size());
+      KVFS_CO_RETURN_IF_ERROR(admitted);
+      KVFS_CO_RETURN_IF_ERROR(archive_->notes.Apply(
+          {replication::WriteOf(MessageKey(items[next]), std::move(*message))}));
     }
   }
   co_return true;
@@ -67,7 +92,7 @@ Task<Result<Recovery::State>> Recovery::Rebuild() {
           "the vault has no complete copy of the folder: its first upload has not ended, or it "
           "has lost files");
     }
-    KVFS_CO_ASSIGN_OR_RETURN(is_sound, co_await CheckMessages(&contents));
+    KVFS_CO_ASSIGN_OR_RETURN(is_sound, co_await FetchMessages(&contents));
   }
   const pb::Batch& checkpoint = files.at(contents.chain.front()).batch();
   const Status copied = co_await CopyTree(&checkpoint);
@@ -92,7 +117,7 @@ Task<Status> Recovery::CopyTree(const pb::Batch* checkpoint) {
   replication::LocalStore* const store = parts_.store;
   KVFS_CO_RETURN_IF_ERROR(replication::ClusterSettings(store).KeepCopy(checkpoint->settings()));
   for (const pb::Item& item : checkpoint->pages()) {
-    const Result<Bytes> message = co_await archive_->reader.Read(item);
+    const Result<Bytes> message = store->Get(MessageKey(item));
     KVFS_CO_ASSIGN_OR_RETURN(auto page, ParseMessage<journal::pb::TreePage>(message));
     const Status admitted = co_await store->Admit(message->size());
     KVFS_CO_RETURN_IF_ERROR(admitted);
@@ -123,7 +148,8 @@ Status Recovery::ApplyPlan(Result<TreePlan> plan) {
 
 Task<Status> Recovery::ApplyRecords(const pb::Batch* batch, Frontier* applied) {
   for (const pb::Item& item : batch->replies()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await archive_->reader.ReadReply(item));
+    KVFS_CO_ASSIGN_OR_RETURN(const Bytes message, parts_.store->Get(MessageKey(item)));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto reply, ParseReplyItem(item, message));
     const Status admitted = co_await parts_.store->Admit(2 * reply.ByteSizeLong());
     KVFS_CO_RETURN_IF_ERROR(admitted);
     for (const journal::pb::Record& record : reply.records()) {
@@ -165,21 +191,41 @@ Result<Recovery::State> Recovery::Describe(const Contents& contents) const {
 Task<Result<Recovery::Verdict>> Recovery::ReadContent(std::function<void(uint64_t)> progress) {
   Verdict verdict;
   const VisitChunk read = [&](client::ChunkDrop chunk) -> Task<Result<Bytes>> {
-    KVFS_CO_ASSIGN_OR_RETURN(Bytes data, co_await ReadChunk(Bytes(AsBytes(chunk.id))));
+    KVFS_CO_ASSIGN_OR_RETURN(Bytes data, co_await chunks_->Read(Bytes(AsBytes(chunk.id))));
     verdict.bytes += data.size();
     progress(verdict.bytes);
     co_return data;
+  };
+  struct Announced {
+    std::vector<client::ChunkDrop> tops;
+    bool lacks_bytes = false;
+  };
+  std::deque<Announced> files;
+  const auto read_until = [&](size_t left) -> Task<Status> {
+    for (; files.size() > left; files.pop_front()) {
+      const Status done = co_await ForEachChunk(std::move(files.front().tops), parts_.rules, &read);
+      chunks_->EndFile();
+      const bool is_lost = done.code() == Code::kNotFound || done.code() == Code::kCorruption;
+      if (!done.ok() && !is_lost) {
+        co_return done;
+      }
+      verdict.unreadable_files += is_lost || files.front().lacks_bytes ? 1 : 0;
+    }
+    co_return Status::Ok();
   };
   const VisitFile visit = [&](client::ChunkRef file) -> Task<Status> {
     KVFS_CO_ASSIGN_OR_RETURN(auto tops,
                              tree_.TopChunks(file, client::TreeRules::Kept::kUnlessDeleted));
     KVFS_CO_ASSIGN_OR_RETURN(const bool lacks_bytes, tree_.LacksBytes(file));
-    const Status walked = co_await ForEachChunk(std::move(tops), parts_.rules, &read);
-    const bool is_lost = walked.code() == Code::kNotFound || walked.code() == Code::kCorruption;
-    verdict.unreadable_files += is_lost || lacks_bytes ? 1 : 0;
-    co_return is_lost ? Status::Ok() : walked;
+    chunks_->Announce(tops);
+    files.push_back({std::move(tops), lacks_bytes});
+    co_return co_await read_until(ReadAhead::kFilesAhead);
   };
-  const Status walked = co_await ForEachFile(parts_.store, parts_.rules, parts_.scheduler, &visit);
+  Status walked = co_await ForEachFile(parts_.store, parts_.rules, parts_.scheduler, &visit);
+  if (walked.ok()) {
+    walked = co_await read_until(0);
+  }
+  co_await chunks_->Cancel();
   KVFS_CO_RETURN_IF_ERROR(walked);
   co_return verdict;
 }

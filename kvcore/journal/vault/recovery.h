@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "kvcore/journal/log/tree_store.h"
-#include "kvcore/journal/vault/archive.h"
+#include "kvcore/journal/vault/read_ahead.h"
 
 namespace kvfs::journal::vault {
 
@@ -50,14 +50,15 @@ class Recovery {
   Task<Result<State>> Rebuild();
   // Reads all content of that tree. `progress` gets the bytes so far.
   Task<Result<Verdict>> ReadContent(std::function<void(uint64_t)> progress);
-  // As in ItemReader. It does not use the store's tree, but its index.
-  Task<Result<Bytes>> ReadChunk(Bytes id) { return archive_->reader.ReadChunk(std::move(id)); }
+  // For a caller that reads the content itself. It does not use the store's tree, but its index.
+  ReadAhead* chunks() { return chunks_.get(); }
 
  private:
   explicit Recovery(Parts parts) : parts_(std::move(parts)) {}
 
-  // Returns false if it has found one of their messages damaged.
-  Task<Result<bool>> CheckMessages(const Contents* contents);
+  // Copies the messages of the chain to the store. Returns false if it has found one damaged.
+  Task<Result<bool>> FetchMessages(const Contents* contents);
+  Bytes MessageKey(const pb::Item& item) const;
   Task<Status> CopyTree(const pb::Batch* checkpoint);
   Task<Status> ApplyRecords(const pb::Batch* batch, Frontier* applied);
   Status ApplyPlan(Result<TreePlan> plan);
@@ -67,6 +68,7 @@ class Recovery {
   const TreeStore tree_{parts_.store, parts_.rules};
   std::unique_ptr<Membership> membership_;
   std::unique_ptr<Archive> archive_;
+  std::unique_ptr<ReadAhead> chunks_;
 };
 
 }  // namespace kvfs::journal::vault

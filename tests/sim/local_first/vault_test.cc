@@ -368,18 +368,16 @@ TEST_F(Vault, FreesWhatARemovedMachineHasWrittenLater) {
   ExpectHolds(Recover(), before);
 }
 
-TEST_F(Vault, RecoveryFetchesEachLogFileOnce) {
+TEST_F(Vault, RecoveryMakesNoCallForEachLogFile) {
   constexpr uint64_t kBatches = 40;
   const uint64_t before = Recover().calls;
-  const size_t files_before = place.files.size();
   nodes_.node(kB)->SetPaused(true);
   nodes_.node(kC)->SetPaused(true);
   for (uint64_t i = 0; i < kBatches; ++i) {
     Write(kA, "note", std::to_string(i));
     EXPECT_EQ(Sync(kA), "");
   }
-  // One call for the trailer, and one for the messages.
-  EXPECT_LE(Recover().calls - before, 2 * (place.files.size() - files_before) + 4);
+  EXPECT_LE(Recover().calls, before + 4);
 }
 
 TEST_F(Vault, IsNotWrittenWhileItsDiskIsMissingOrSyncIsPaused) {

@@ -14,6 +14,7 @@
 #include "fs/model/keys.h"
 #include "fs/model/names.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "tools/admin/check/export_forecast.h"
 #include "tools/admin/check/stored_tree.h"
 #include "tools/backup/entry_files.h"
 #include "tools/backup/free_name.h"
@@ -65,7 +66,11 @@ class Exporter {
  public:
   // `local` is null if there are no machine-local files.
   Exporter(const ExportRequest& request, ExportSource* shared, ExportSource* local)
-      : request_(request), shared_(shared), local_(local) {}
+      : request_(request), shared_(shared), local_(local) {
+    if (request.read_ahead != nullptr) {
+      forecast_.emplace(&shared->tree, request.read_ahead);
+    }
+  }
 
   Result<ExportCounts> Run() {
     KVFS_RETURN_IF_ERROR(MakeDirectories(request_.target));
@@ -246,6 +251,9 @@ class Exporter {
       KVFS_RETURN_IF_ERROR(FillDirectory(source, ref.ino, &*directory));
       return FinishDirectory(source, ref.ino, *directory);
     }
+    if (forecast_.has_value() && source == shared_) {
+      forecast_->Reach(ref.ino);
+    }
     if (const auto first = source->linked.find(ref.ino); first != source->linked.end()) {
       if (linkat(top_.fd.get(), first->second.c_str() + 1, parent->fd.get(), name.c_str(), 0) ==
           0) {
@@ -367,6 +375,7 @@ class Exporter {
   ExportSource* const local_;
   // The root of the local store. A shadow's name is the shared directory's inode number.
   std::map<Bytes, fs::InodeRef> shadows_;
+  std::optional<ExportForecast> forecast_;
   ExportDirectory top_;
   ExportDirectory lost_and_found_;  // made when it is needed
   ExportCounts counts_;
@@ -399,7 +408,8 @@ Result<ExportCounts> Export(const ExportRequest& request) {
     KVFS_ASSIGN_OR_RETURN(key, LoadEncryptionKey(request.encryption));
   }
   const std::string command = ProgramName() + " export";
-  KVFS_ASSIGN_OR_RETURN(auto store, OfflineStore::Open(request.data_directory, key, command, env));
+  KVFS_ASSIGN_OR_RETURN(auto store, OfflineStore::Open(request.data_directory, key, command, env,
+                                                       request.memory_bytes));
   if (request.read_chunk) {
     store->ReadChunksWith(request.read_chunk);
   }

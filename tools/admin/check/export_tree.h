@@ -3,11 +3,16 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "kvcore/base/status.h"
 #include "kvcore/base/task.h"
 #include "tools/common/os/secrets.h"
+
+namespace kvfs::journal::vault {
+class ReadAhead;
+}  // namespace kvfs::journal::vault
 
 namespace kvfs::tools {
 
@@ -29,6 +34,8 @@ struct ExportRequest {
   std::shared_ptr<const SecretKey> key;  // if set, it takes the place of `encryption`
   // If set, it supplies all chunks, by their ids.
   std::function<Task<Result<Bytes>>(Bytes)> read_chunk;
+  journal::vault::ReadAhead* read_ahead = nullptr;    // of `read_chunk`; it is told of the files
+  std::optional<uint64_t> memory_bytes;               // of the store, as in NodeOptions
   std::string target;                                 // empty, or not there
   std::function<bool(const ExportCounts&)> progress;  // returns false to cancel
   std::function<void(const ExportProblem&)> report;

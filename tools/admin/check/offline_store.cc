@@ -175,8 +175,10 @@ class ChunklessClient final : public client::ForwardingClient {
       : ForwardingClient(base.get()), owned_(std::move(base)), read_(std::move(read)) {}
 
   Task<Result<Bytes>> ReadChunk(client::ChunkId id, uint64_t offset, uint64_t size) override {
-    KVFS_CO_ASSIGN_OR_RETURN(const Bytes whole, co_await read_(Bytes(AsBytes(id))));
-    co_return whole.substr(std::min<uint64_t>(offset, whole.size()), size);
+    KVFS_CO_ASSIGN_OR_RETURN(Bytes whole, co_await read_(Bytes(AsBytes(id))));
+    whole.erase(0, offset);
+    whole.resize(std::min<uint64_t>(size, whole.size()));
+    co_return whole;
   }
 
  private:
@@ -206,7 +208,8 @@ std::optional<ByteView> ItemOwner(ByteView key) {
 
 Result<std::unique_ptr<OfflineStore>> OfflineStore::Open(const std::string& directory,
                                                          std::shared_ptr<const SecretKey> key,
-                                                         const std::string& command, env::Env env) {
+                                                         const std::string& command, env::Env env,
+                                                         std::optional<uint64_t> memory_bytes) {
   // The engine would leave its lock file in an empty directory.
   KVFS_ASSIGN_OR_RETURN(const bool is_store,
                         env.files->Exists(FilePath(directory, engine::FileKind::kFormat)));
@@ -215,6 +218,7 @@ Result<std::unique_ptr<OfflineStore>> OfflineStore::Open(const std::string& dire
   }
   node::NodeOptions options;
   options.read_only = true;
+  options.memory_bytes = memory_bytes.value_or(options.memory_bytes);
   options.holder = "pid " + std::to_string(getpid()) + ", " + command;
   options.encryption_key = std::move(key);
   auto opened =

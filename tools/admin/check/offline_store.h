@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -20,7 +21,8 @@ class OfflineStore {
   // use, kNotFound if there is none, and kCorruption if the engine's files do not fit together.
   static Result<std::unique_ptr<OfflineStore>> Open(const std::string& directory,
                                                     std::shared_ptr<const SecretKey> key,
-                                                    const std::string& command, env::Env env);
+                                                    const std::string& command, env::Env env,
+                                                    std::optional<uint64_t> memory_bytes = {});
 
   client::Client* client() { return client_.get(); }
   // Has a later client() get the chunks from `read`, by their ids.

@@ -1,0 +1,36 @@
+// ExportForecast: walks a tree ahead of its export, in the same order, and announces the files to
+// the vault that has their chunks. Borrows both. Used by the export's thread.
+#pragma once
+
+#include <deque>
+#include <set>
+#include <vector>
+
+#include "kvcore/journal/vault/read_ahead.h"
+#include "tools/admin/check/stored_tree.h"
+
+namespace kvfs::tools {
+
+class ExportForecast {
+ public:
+  ExportForecast(StoredTree* tree, journal::vault::ReadAhead* read_ahead)
+      : tree_(tree), read_ahead_(read_ahead) {}
+
+  // Call it for each name of a file that the export comes to. The export may leave some out.
+  void Reach(fs::Ino file);
+
+ private:
+  // Neither reports what it cannot read, because the export will.
+  void AnnounceMore();
+  std::vector<client::ChunkDrop> ChunksToRead(fs::InodeRef file);
+  void EndFile();
+
+  StoredTree* const tree_;
+  journal::vault::ReadAhead* const read_ahead_;
+  std::vector<fs::InodeRef> unvisited_{{fs::kRootIno, fs::kRootIno}};  // the next one last
+  std::set<fs::Ino> visited_;  // the directories, and the files with chunks and several names
+  std::deque<fs::Ino> announced_;
+  bool is_in_file_ = false;  // the export has reached the first announced file
+};
+
+}  // namespace kvfs::tools
