@@ -6,6 +6,21 @@
 #include "kvcore/journal/vault/crypto.h"
 
 namespace kvfs::journal::vault {
+namespace {
+
+// In parts, or the zeros would take as much memory again.
+Bytes DrawNoise(env::Random* random, uint64_t size) {
+  constexpr uint64_t kPartBytes = 1U << 20;
+  const Bytes key = DigestOf(DrawBytes(random, kKeyBytes));
+  Bytes noise;
+  noise.reserve(size + kTagBytes);
+  while (noise.size() < size) {
+    Seal(key, noise.size(), Bytes(std::min(kPartBytes, size - noise.size()), '\0'), &noise);
+  }
+  return noise;
+}
+
+}  // namespace
 
 Task<Status> KeepReserve(Archive* archive, uint64_t tree_bytes, bool may_grow) {
   constexpr uint64_t kMaxReserveBytes = 64U << 20;  // it is built in memory
@@ -20,9 +35,7 @@ Task<Status> KeepReserve(Archive* archive, uint64_t tree_bytes, bool may_grow) {
     KVFS_CO_RETURN_IF_ERROR(deleted);
   }
   // Zeros would take no room on a disk that compresses. The margin spares most visits a rewrite.
-  Bytes noise;
-  Seal(DigestOf(DrawBytes(archive->random, kKeyBytes)), 0, Bytes(needed + needed / 4, '\0'),
-       &noise);
+  Bytes noise = DrawNoise(archive->random, needed + needed / 4);
   const Status created = co_await archive->storage->Create(kReservePath, std::move(noise));
   const bool has_reserve =
       created.code() == Code::kNoSpace || created.code() == Code::kAlreadyExists;
