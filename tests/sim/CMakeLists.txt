@@ -9,7 +9,8 @@ kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc simulation_test
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
 set_source_files_properties(local_first/derived_test.cc PROPERTIES UNITY_GROUP derived)
-set_source_files_properties(local_first/vault_test.cc PROPERTIES UNITY_GROUP vault)
+file(GLOB vault_tests CONFIGURE_DEPENDS local_first/vault*_test.cc)
+set_source_files_properties(${vault_tests} PROPERTIES UNITY_GROUP vault)
 # With KVFS_LONG=1 one test simulates a year, which takes 7 minutes on an idle machine.
 kvfs_test(kvfs_sim_local_first_test HOT LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim kvfs_testing)
 kvfs_test(kvfs_sim_offline_test HOT LABEL sim SOURCES offline_test.cc DEPS kvfs_sim)

@@ -1,0 +1,140 @@
+// The space that a vault takes and frees, also when it is full.
+#include "tests/sim/local_first/vault_test_support.h"
+#include "tests/support/seeds.h"
+
+namespace kvfs::sim {
+namespace {
+
+TEST_F(Vault, SettlesRecordsAndFreesChunksOnTheMachines) {
+  Write(kB, "large", Chunks("xyz"));
+  SyncAll();
+  Remove(kC, "large");
+  SyncAll();
+  Sleep(120 * kSecond);  // the mounts' grace period for orphans
+  SyncAll(Depth::kList, 6);
+  EXPECT_EQ(CopiesOf('x'), 0U);
+  for (const size_t machine : {kA, kB, kC}) {
+    EXPECT_EQ(CountKeys(machine, journal::Table::kRecord), 0U);
+    EXPECT_THAT(StuckJobs(machine), IsEmpty());
+  }
+}
+
+TEST_F(Vault, FreesOnlyAfterEveryUserHasVisited) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  SwitchOff(kC);
+  Remove(kA, "large");
+  for (const size_t machine : {kA, kB, kA, kB}) {
+    EXPECT_EQ(Sync(machine, Depth::kTidy), "");
+  }
+  EXPECT_GT(place.size(), 2'000'000U);
+  EXPECT_TRUE(StatusOf(kA).machines(kC).delays_freeing());
+  Boot(kC);
+  SyncAll(Depth::kTidy);
+  EXPECT_LT(place.size(), 400'000U);
+  EXPECT_EQ(StatusOf(kB).lost_files(), 0U);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, KeepsTheContentOfAFileThatAnEditBringsBack) {
+  Bytes content = RandomBytes(1'500'000);
+  Write(kA, "doc", content);
+  SyncAll();
+  nodes_.node(kB)->SetPaused(true);
+  ASSERT_EQ(Try(kB, &SimFiles::WriteAt, std::string("doc"), uint64_t{0}, Bytes("edit")), 0);
+  Remove(kA, "doc");
+  EXPECT_EQ(Sync(kA, Depth::kTidy), "");
+  EXPECT_GT(StatusOf(kA).retired_bytes(), 1'000'000U);
+  nodes_.node(kB)->SetPaused(false);
+  EXPECT_EQ(Sync(kB), "");  // first, because the vault lacks the content until B has uploaded it
+  SyncAll(Depth::kTidy);
+  ExpectRecovery();
+  EXPECT_TRUE(Shows(kC, "doc", content.replace(0, 4, "edit")));
+}
+
+TEST_F(Vault, GoesOnByItselfOnceThereIsRoom) {
+  place.capacity = place.size() + 100'000;
+  Write(kA, "large", RandomBytes(700'000));
+  EXPECT_THAT(Sync(kA), HasSubstr("full"));
+  ExpectRecovery();
+  place.capacity = UINT64_MAX;
+  Sleep(700 * kSecond);
+  EXPECT_EQ(StatusOf(kA).behind_changes(), 0U);
+}
+
+TEST_F(Vault, FreesItselfWhenItIsFull) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  place.capacity = place.size();
+  Remove(kA, "large");
+  SyncAll(Depth::kList, 1);
+  ExpectRecovery();
+  Sleep(2 * kDay);
+  EXPECT_LT(place.size(), 1'000'000U);
+  SyncAll();
+  ExpectRecovery();
+}
+
+TEST_F(Vault, SaysThatThePartOfAFailedWriteStays) {
+  place.capacity = place.size() + 100'000;
+  place.refuses_deletions = true;
+  Write(kA, "large", RandomBytes(700'000));
+  EXPECT_THAT(Sync(kA), ::testing::AllOf(HasSubstr("full"), HasSubstr("deleting is forbidden")));
+}
+
+// A caching mount needs its machine to run, in order to upload what replaces the retired files.
+TEST_F(Vault, FreesOnlyAfterRunningForADaySinceTheLastRelease) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  SwitchOff(kC);
+  Remove(kA, "large");
+  EXPECT_EQ(Sync(kA, Depth::kTidy), "");
+  Sleep(kDay + kHour);
+  Boot(kC);
+  SyncAll();
+  EXPECT_GT(place.size(), 2'000'000U);
+
+  for (const size_t machine : {kA, kB, kC}) {
+    SwitchOff(machine);
+  }
+  Sleep(2 * kDay);
+  for (const size_t machine : {kA, kB, kC}) {
+    Boot(machine);
+  }
+  SyncAll();
+  EXPECT_GT(place.size(), 2'000'000U);
+  Sleep(2 * kDay);
+  EXPECT_LT(place.size(), 1'000'000U);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, DeletesATornKeysFileAfterADay) {
+  const std::string torn = vault::PathOf(vault::kKeysDirectory, "the whole file");
+  place.files[torn] = "the who";
+  SyncAll();
+  EXPECT_TRUE(place.files.contains(torn));
+  Sleep(kDay + kHour);
+  SyncAll();
+  EXPECT_FALSE(place.files.contains(torn));
+}
+
+TEST_F(Vault, StaysNearTheSizeOfTheLiveData) {
+  WriteDocuments();
+  const size_t days = test::IsLongRun() ? 365 : 16;
+  for (size_t day = 0; day < days; ++day) {
+    for (const size_t machine : {kA, kB}) {
+      EXPECT_EQ(Sync(machine), "");
+      Work(machine, 2 * day + machine);
+      Write(machine, "daily", RandomBytes(200'000));
+      EXPECT_EQ(Sync(machine), "");
+    }
+    Sleep(kDay);
+  }
+  RecordProperty("vault_bytes", std::to_string(place.size()));
+  RecordProperty("live_bytes", std::to_string(kDocuments * kDocumentBytes + 200'000));
+  EXPECT_LT(place.size(), (kDocuments * kDocumentBytes + 200'000) * 3 / 2 + 1'000'000);
+  ExpectRecovery();
+}
+
+}  // namespace
+}  // namespace kvfs::sim
