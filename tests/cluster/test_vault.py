@@ -83,7 +83,9 @@ class OneMachine(VaultCase):
         before = self.files()
         self.kvfs(1, "umount")
         self.phrase.write_text(self.phrase.read_text().upper().replace(" ", "\r\n"))
-        self.assertIn("every file can be recovered", self.recover("--trial"))
+        output = self.recover("--trial")
+        self.assertIn("every file can be recovered", output)
+        self.assertRegex(output, r"has the changes of .+ up to .*\d")
         self.assertEqual(self.files(), before)
 
     def test_vault_has_no_name_no_content_and_no_ignored_file(self):

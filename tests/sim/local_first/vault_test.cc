@@ -23,12 +23,19 @@ TEST_F(Vault, GivesConflictsAsALinkDoes) {
 TEST_F(Vault, IsRefilledAfterARollback) {
   const auto earlier = place.files;
   const journal::Frontier before = confirmed_;
+  Sleep(kSecond);  // a writer's dates rise by a millisecond for each file
+  const int64_t earlier_millis = nodes_.world().env().clock->WallNanos() / 1'000'000;
   Write(kA, "later", RandomBytes(700'000));
   SyncAll();
   place.files = earlier;
   const Recovered recovered = Recover();
   EXPECT_TRUE(CoversAll(recovered.records, before) && !CoversAll(recovered.records, confirmed_));
   EXPECT_EQ(recovered.unreadable_files, 0U);
+  ASSERT_THAT(recovered.writes, ::testing::Not(IsEmpty()));
+  for (const vault::Recovery::LastWrite& write : recovered.writes) {
+    EXPECT_GT(write.millis, 0);
+    EXPECT_LE(write.millis, earlier_millis);
+  }
   EXPECT_EQ(Sync(kB), "");
   EXPECT_GT(StatusOf(kB).lost_files(), 0U);
   ExpectRecovery();

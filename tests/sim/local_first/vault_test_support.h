@@ -106,6 +106,7 @@ class Vault : protected WithPlace, public FiveMachines {
     uint64_t unreadable_files = 0;
     fs::derive::Items tree;
     uint64_t calls = 0;  // of the storage
+    std::vector<vault::Recovery::LastWrite> writes;
   };
 
   // Returns what all machines with the same records agree on. That excludes the versions of items,
@@ -147,12 +148,10 @@ class Vault : protected WithPlace, public FiveMachines {
     const auto verdict =
         state.ok() ? nodes_.Run((*recovery)->ReadContent([](uint64_t) {})) : state.status();
     EXPECT_EQ(copy.calls_that_change, 0U);
-    return verdict.ok() ? Recovered{{},
-                                    state->records,
-                                    verdict->unreadable_files,
-                                    TreeIn(&store),
-                                    copy.calls}
-                        : Recovered{verdict.status(), {}};
+    return verdict.ok()
+               ? Recovered{{},         state->records, verdict->unreadable_files, TreeIn(&store),
+                           copy.calls, state->writes}
+               : Recovered{verdict.status(), {}};
   }
   static void ExpectHolds(const Recovered& recovered, const journal::Frontier& confirmed) {
     ASSERT_TRUE(recovered.status.ok()) << recovered.status.ToString();
