@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <format>
+#include <utility>
 
 #include "tools/vault/sftp_packet.h"
 
@@ -116,6 +117,12 @@ TEST(SftpStore, RefusesFarMoreDataThanItHasAskedFor) {
   server.Answer(ScriptedServer::kOpenAndStatBytes, server.Opened(100));
   server.Answer(ScriptedServer::kReadBytes, server.Data(Bytes(5000, 'x')));
   EXPECT_EQ(server.Connect()->ReadRanges({{"a", 0, 10}}).status().code(), Code::kIoError);
+}
+
+TEST(SftpStore, RefusesAHandleThatIsLongerThanTheProtocolAllows) {
+  const Bytes head = static_cast<char>(sftp::Type::kHandle) + sftp::Number32(1);
+  EXPECT_TRUE(sftp::ParseReply(head + sftp::String(Bytes(256, 'h'))).has_value());
+  EXPECT_FALSE(sftp::ParseReply(head + sftp::String(Bytes(257, 'h'))).has_value());
 }
 
 TEST(SftpStore, RefusesAServerThatPrintsText) {

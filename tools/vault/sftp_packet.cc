@@ -51,13 +51,15 @@ bool GetNames(ByteView* in, std::vector<journal::vault::Listed>* names) {
 }
 
 bool GetBody(ByteView in, Reply* reply) {
+  constexpr size_t kMaxHandleBytes = 256;  // as the protocol says
   switch (reply->type) {
     case Type::kVersion:
       reply->text = in;
       return true;
     case Type::kStatus:  // old servers send no message
       return GetBigEndian32(&in, &reply->code) && (in.empty() || GetString(&in, &reply->text));
-    case Type::kHandle:
+    case Type::kHandle:  // each open request holds a copy
+      return GetString(&in, &reply->text) && reply->text.size() <= kMaxHandleBytes;
     case Type::kData:
       return GetString(&in, &reply->text);
     case Type::kName:
