@@ -26,7 +26,7 @@ Task<Result<std::unique_ptr<Recovery>>> Recovery::Open(Parts parts, Bytes phrase
   recovery->archive_ =
       std::make_unique<Archive>(Keyring::Parts{.secret = ReadingSecretOf(phrase_secret),
                                                .root = *root,
-                                               .storage = parts.storage,
+                                               .storage = &recovery->storage_,
                                                .membership = recovery->membership_.get(),
                                                .clock = parts.clock},
                                 parts.store, parts.scheduler);

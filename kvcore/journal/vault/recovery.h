@@ -10,6 +10,7 @@
 
 #include "kvcore/journal/log/tree_store.h"
 #include "kvcore/journal/vault/read_ahead.h"
+#include "kvcore/journal/vault/salvaging_storage.h"
 
 namespace kvfs::journal::vault {
 
@@ -65,6 +66,7 @@ class Recovery {
   Result<State> Describe(const Contents& contents) const;
 
   const Parts parts_;
+  SalvagingStorage storage_{parts_.storage};
   const TreeStore tree_{parts_.store, parts_.rules};
   std::unique_ptr<Membership> membership_;
   std::unique_ptr<Archive> archive_;

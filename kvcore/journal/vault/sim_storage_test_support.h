@@ -25,6 +25,7 @@ struct SimPlace {
   }
 
   std::map<std::string, Bytes> files;  // a test may change them, or put back an earlier state
+  std::map<std::string, uint64_t> bad_bytes;  // by file: an offset at which reading fails
   uint64_t capacity = UINT64_MAX;
   uint64_t fail_one_in = 0;  // a failed write leaves a part, and a failed deletion may have worked
   bool refuses_deletions = false;
@@ -63,6 +64,10 @@ class SimStorage final : public Storage {
       if (file == place_->files.end()) {
         pieces.emplace_back(Status::NotFound(path + " is not there"));
         continue;
+      }
+      const auto bad = place_->bad_bytes.find(path);
+      if (bad != place_->bad_bytes.end() && offset <= bad->second && bad->second < offset + size) {
+        co_return Status::IoError("cannot read " + path);
       }
       pieces.emplace_back(
           file->second.substr(std::min<uint64_t>(offset, file->second.size()), size));

@@ -1,4 +1,5 @@
 // Sync and recovery through a vault, also after it has lost files.
+#include "kvcore/journal/vault/reserve.h"
 #include "tests/sim/local_first/vault_test_support.h"
 
 namespace kvfs::sim {
@@ -58,6 +59,21 @@ TEST_F(Vault, RepairsAnyFileThatIsAlteredOrGone) {
   }
   EXPECT_GT(StatusOf(kA).lost_files(), 0U);
   ExpectOneTree();
+}
+
+TEST_F(Vault, BadSectorCostsARecoveryOnlyTheFileThatLiesThere) {
+  Write(kA, "large", RandomBytes(3'000'000));
+  Write(kA, "note", "short");
+  SyncAll();
+  const auto largest = std::ranges::max_element(place.files, {}, [](const auto& file) {
+    return file.first == vault::kReservePath ? 0 : file.second.size();
+  });
+  const Recovered sound = Recover();
+  place.bad_bytes[largest->first] = largest->second.size() / 2;
+  const Recovered recovered = Recover();
+  ASSERT_TRUE(recovered.status.ok()) << recovered.status.ToString();
+  EXPECT_EQ(recovered.records, sound.records);
+  EXPECT_EQ(recovered.unreadable_files, 1U);
 }
 
 TEST_F(Vault, RecoveryMakesNoCallForEachLogFile) {
