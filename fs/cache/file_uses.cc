@@ -201,7 +201,8 @@ Status FileUses::FollowForeign(const TreeEdits& edits, std::vector<InodeRef>* to
   for (const pb::Inode& file : edits.files) {
     // Content that has come for a pin is no use of the file. A temporary file would otherwise leave
     // its name kept, and the next save of any other file would be fetched.
-    if (!cache_->IsIncoming({file.home(), file.ino()})) {
+    const bool was_opened = cache_->UseOf(file.ino()).has_value();
+    if (was_opened || !cache_->IsIncoming({file.home(), file.ino()})) {
       KVFS_RETURN_IF_ERROR(KeepIfWhole(file));
     }
   }
