@@ -138,6 +138,7 @@ class Standalone(OnAMount, unittest.TestCase):
         with contextlib.closing(sqlite3.connect(self.top / "db", isolation_level=None)) as database:
             database.executescript("pragma journal_mode=wal; create table t(a); insert into t values(1); "
                                    "pragma wal_checkpoint")
+            self.shell("sync db-shm")  # or the kernel may write the mapping back during the pause
             then = moment()
             database.executescript("insert into t values(zeroblob(99999)); delete from t where a = 1")
             self.shell("commit later; git gc -q; kvfs snapshot . kept")
