@@ -15,6 +15,16 @@ constexpr size_t kDropPageEntries = 4096;
 // The contents decide, also about a reference that a quorum mount has stamped.
 constexpr replication::PkState kLatestStamp{.epoch = {.number = UINT64_MAX}};
 
+// Whether all members hold the content of the records that they have.
+bool AreAllWhole(const Shared& shared) {
+  const auto members = shared.members->Get();
+  return std::ranges::all_of(members->nodes, [&](env::NodeId node) {
+    return node == shared.self() ||
+           (shared.progress->IsReachable(node) && !shared.progress->IsFull(node) &&
+            !shared.progress->LacksContent(node));
+  });
+}
+
 }  // namespace
 
 void DropQueue::UpdateMembers() {
@@ -102,6 +112,7 @@ Task<Result<bool>> DropQueue::Process() {
   if (safe.empty()) {
     co_return false;
   }
+  const bool are_all_whole = AreAllWhole(shared_);
   bool has_dropped = false;
   bool is_idle = true;
   for (Bytes next = prefix; !next.empty() && !shared_.is_closing();) {
@@ -114,6 +125,9 @@ Task<Result<bool>> DropQueue::Process() {
           const auto& [actor, counter] = one;
           return CountOf(safe, actor) >= counter;
         };
+        if (!are_all_whole && IsSurvivorKey(entries->key())) {
+          continue;
+        }
         if (std::ranges::all_of(RecordsOf(drop), is_safe)) {
           due.emplace_back(entries->key(), Dot{drop.actor(), drop.counter()});
         } else {
@@ -176,6 +190,13 @@ Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
     co_return Status::Ok();  // a later record has put the reference again
   }
   KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*stored));
+  replication::LocalStore* const store = shared_.journal->store();
+  const Bytes survivor = SurvivorKey(drop);
+  std::vector<replication::StoreWrite> writes(1, replication::WriteOf(key, std::nullopt));
+  if (IsSurvivorKey(key)) {  // all members have the chunk again
+    shared_.journal->NoteDrops();
+    co_return store->Apply(std::move(writes), {}).status();
+  }
   if (shared_.journal->burst()->references().Puts(IdOf(drop.reference()),
                                                   RefOf(drop.reference()))) {
     co_return Status::Ok();  // the tree does not name it yet, and the seal cancels the drop
@@ -187,16 +208,24 @@ Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
   // A drop is only a candidate, because a concurrent version may name the chunk (rule 10 of
   // doc/design/local-first.md). That version's own end queues it again.
   if (need == ReferenceKeeper::Need::kNone) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_survivor, store->Contains(survivor));
+    if (is_survivor) {
+      // Nobody counts on the copy of a thin member.
+      if (!shared_.caches() && !CoversAll(shared_.journal->extent().floor, RecordsOf(drop))) {
+        co_return Status::Ok();
+      }
+      writes.push_back(replication::WriteOf(survivor, std::nullopt));
+    }
     replication::pb::DropChunkRequest request;
     request.set_id(drop.reference().id());
     *request.add_refs() = drop.reference().ref();
     *request.mutable_stamp() = replication::ToProto(kLatestStamp);
     const Status dropped = co_await shared_.chunks->Drop(std::move(request));
     KVFS_CO_RETURN_IF_ERROR(dropped);
+  } else if (!shared_.caches() && !AreAllWhole(shared_)) {
+    writes.push_back(replication::WriteOf(survivor, *stored));
   }
-  std::vector<replication::StoreWrite> writes(1,
-                                              replication::WriteOf(std::move(key), std::nullopt));
-  co_return shared_.journal->store()->Apply(std::move(writes), {}).status();
+  co_return store->Apply(std::move(writes), {}).status();
 }
 
 }  // namespace kvfs::journal

@@ -451,6 +451,7 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
 Task<Status> Journal::RaiseFloor(Frontier settled) {
   const auto guard = co_await write_lock_.Lock();
   assert(CoversAll(extent_.applied, settled) && "only applied records settle");
+  NoteDrops();  // some wait until they are settled
   co_return RaiseFloorLocked(settled, 0, {});
 }
 

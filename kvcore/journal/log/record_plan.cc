@@ -103,4 +103,13 @@ Status SkipAbsent(replication::LocalStore* store, std::vector<replication::Chunk
   return failure;
 }
 
+Bytes SurvivorKey(const pb::PendingDrop& drop) {
+  return ReferenceKey(Table::kDrop, IdOf(drop.reference()), RefOf(drop.reference())) + 's';
+}
+
+bool IsSurvivorKey(ByteView key) {
+  static const size_t kDropKeyBytes = ReferenceKey(Table::kDrop, {}, {}).size();
+  return key.size() > kDropKeyBytes;
+}
+
 }  // namespace kvfs::journal

@@ -41,4 +41,12 @@ Status PlanMissing(const pb::Record& record, replication::LocalStore* store,
 // Removes the chunks that neither bring their bytes nor are in the store.
 Status SkipAbsent(replication::LocalStore* store, std::vector<replication::ChunkChange>* chunks);
 
+// A *survivor* is a reference that a concurrent version has kept from its drop. A member that had
+// carried out that drop lacks the chunk until it has fetched it again, and may build on the version
+// meanwhile. Its report of that can be lost, so the next drop of a survivor waits until it is
+// settled. The first drop stays in the queue as the note of that, under this key.
+Bytes SurvivorKey(const pb::PendingDrop& drop);
+// For a key of Table::kDrop.
+bool IsSurvivorKey(ByteView key);
+
 }  // namespace kvfs::journal

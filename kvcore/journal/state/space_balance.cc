@@ -4,6 +4,7 @@
 #include <cassert>
 #include "kvcore/journal/log/entry_check.h"
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/record_plan.h"
 #include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
@@ -28,7 +29,7 @@ Result<uint64_t> QueuedDropBytes(replication::LocalStore* store) {
   uint64_t sampled_bytes = 0;
   const auto drops = ScanTable(store, Table::kDrop);
   for (; drops->Valid(); drops->Next()) {
-    if (++count <= kSampledDrops) {
+    if (!IsSurvivorKey(drops->key()) && ++count <= kSampledDrops) {
       KVFS_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(drops->value()));
       KVFS_ASSIGN_OR_RETURN(const auto chunk,
                             replication::StoreItems(store).GetChunkInfo(IdOf(drop.reference())));

@@ -235,6 +235,45 @@ TEST_P(SnapshotInBurst, WorkOnTheRepeatedFilesStays) {
 INSTANTIATE_TEST_SUITE_P(BeforeAndAfterForgetting, SnapshotInBurst,
                          ::testing::Values(int64_t{0}, 300 * kSecond));
 
+// B restarts, so it does not know that A has its version without the chunk that A had dropped.
+TEST_F(FromThePast, ChunkThatHasSurvivedADropStaysForAnAbsentMachine) {
+  const auto overwrite = [this](size_t machine, uint64_t chunk, std::string_view letter) {
+    const Bytes data = Chunks(letter);
+    ASSERT_EQ(Try(machine, &SimFiles::WriteAt, "f", chunk * data.size(), data), 0);
+    Sleep(kUntilForgotten);
+  };
+  const Bytes first_chunk = replication::ChunkDataKey(Sha256(Chunks("a")));
+  Write(kA, "f", Chunks("abcd"));
+  Reunite({kA, kB});
+  Sleep(kUntilForgotten);
+  Isolate(kA);
+  overwrite(kA, 0, "x");
+  overwrite(kB, 3, "y");
+  ASSERT_FALSE(*nodes_.node(kA)->store()->Contains(first_chunk));
+  DropAlso([](const env::Message& message) {
+    node::pb::RpcHeader header;
+    return message.from == kA + 1 && header.ParseFromString(message.header) &&
+           static_cast<replication::Method>(header.method()) == replication::Method::kReadChunk;
+  });
+  bus().MendAll();
+  ASSERT_TRUE(Within(60 * kSecond, [&] { return Names(kA).size() == 2 && Names(kB).size() == 2; }));
+  Sleep(2 * kSecond);
+  ASSERT_FALSE(*nodes_.node(kA)->store()->Contains(first_chunk));
+  Isolate(kA);
+  SwitchOff(kB);
+  Boot(kB);
+  Sleep(60 * kSecond);
+  Remove(kB, *Names(kB).rbegin());  // the conflict copy, for which it keeps the common ancestor
+  overwrite(kB, 0, "z");
+  overwrite(kA, 1, "w");
+  DropAlso({});
+  Reunite({kA, kB});
+  Isolate(kA);
+  for (const size_t machine : {kA, kB}) {
+    EXPECT_TRUE(Read(machine, "f") == Chunks("awcy")) << machine;
+  }
+}
+
 TEST_F(FromThePast, RemovedMachineKeepsTheContentOfWhatItRenames) {
   WriteFiles();
   LockOut(kA, kB);
