@@ -223,7 +223,7 @@ Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
     const Status dropped = co_await shared_.chunks->Drop(std::move(request));
     KVFS_CO_RETURN_IF_ERROR(dropped);
   } else if (!shared_.caches() && !AreAllWhole(shared_)) {
-    writes.push_back(replication::WriteOf(survivor, *stored));
+    writes.push_back(replication::WriteOf(survivor, stored));
   }
   co_return store->Apply(std::move(writes), {}).status();
 }

@@ -41,7 +41,7 @@ class ReleasedLocks : public Household {
     Sleep(10 * kSecond);
     Unlock(one);
     Unlock(other);
-    Sleep(5 * 60 * kSecond);  // the mounts forget the file
+    Sleep(300 * kSecond);  // the mounts forget the file
   }
   // Returns as soon as the machines have a majority and each other's changes.
   void Reunite(const std::vector<size_t>& machines) {
