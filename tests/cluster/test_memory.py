@@ -31,12 +31,19 @@ class Joined(unittest.TestCase):
         def resident_mib(machine):
             return self.metric(machine, "process_resident_memory_bytes") / MIB
 
+        def gets_huge_pages(machine):
+            daemon = json.loads((self.machines.data(machine) / "kvfs.run").read_text())["pid"]
+            return "THP_enabled:\t1" in Path(f"/proc/{daemon}/status").read_text()
+
         def check_files():
             self.assertTrue(all(self.machines.path(2, name).read_bytes() == files[name] for name in files))
 
         check_files()
         self.assertGreater(resident_mib(2), 100)
         eventually(lambda: self.assertLess(max(map(resident_mib, self.machines.all)), 60), seconds=120)
+        self.assertFalse(gets_huge_pages(2))  # the kernel would fill the freed pages again
+        check_files()
+        eventually(lambda: self.assertTrue(gets_huge_pages(2)))
         self.machines.remount(2)
         check_files()
 

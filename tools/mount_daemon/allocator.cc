@@ -1,5 +1,7 @@
 #include "tools/mount_daemon/allocator.h"
 
+#include <sys/prctl.h>
+
 #include <algorithm>
 #include <chrono>
 #include <condition_variable>
@@ -94,6 +96,13 @@ void ReleaseFreePages(env::Scheduler* scheduler, int threads) {
     }
   }
   MallocExtension_ReleaseFreeMemory();
+}
+
+void AllowHugePages(bool is_allowed) {
+  static const bool kStartedWithout = prctl(PR_GET_THP_DISABLE, 0UL, 0UL, 0UL, 0UL) != 0;
+  if (!kStartedWithout) {  // A failure costs only memory or speed.
+    (void)prctl(PR_SET_THP_DISABLE, is_allowed ? 0UL : 1UL, 0UL, 0UL, 0UL);
+  }
 }
 
 }  // namespace kvfs::tools

@@ -9,4 +9,8 @@ namespace kvfs::tools {
 // returns the free pages to the system.
 void ReleaseFreePages(env::Scheduler* scheduler, int threads);
 
+// The kernel gathers scattered pages into huge ones in the background, which fills the gaps that
+// ReleaseFreePages() has left. So a mount at rest does without them, whatever its allocator.
+void AllowHugePages(bool is_allowed);
+
 }  // namespace kvfs::tools

@@ -309,7 +309,9 @@ class MountServiceImpl final : public MountService {
     for (const engine::Db* const store : stores) {
       work += store->LastPosition();
     }
-    if (rest_.IsDue(env_.env().clock->MonotonicMicros(), work)) {
+    const bool is_due = rest_.IsDue(env_.env().clock->MonotonicMicros(), work);
+    AllowHugePages(!rest_.IsResting(work));
+    if (is_due) {
       vfs_->ReleaseMemory();
       for (engine::Db* const store : stores) {
         store->ReleaseMemory();

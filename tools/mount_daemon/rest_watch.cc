@@ -13,7 +13,8 @@ bool RestWatch::IsDue(int64_t now_micros, uint64_t work) {
   if (done > 0) {
     releases_left_ = kReleases;
   }
-  if (done > kMaxRestingWork || releases_left_ == 0) {
+  has_rested_ = done <= kMaxRestingWork;
+  if (!has_rested_ || releases_left_ == 0) {
     return false;
   }
   --releases_left_;

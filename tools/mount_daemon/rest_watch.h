@@ -15,11 +15,16 @@ class RestWatch {
 
   // Returns whether to release memory now. `work` counts requests and writes since the start.
   bool IsDue(int64_t now_micros, uint64_t work);
+  // Whether the last period was one of rest, and hardly any work has followed.
+  bool IsResting(uint64_t work) const {
+    return has_rested_ && work - work_before_ <= kMaxRestingWork;
+  }
 
  private:
   int64_t period_end_micros_ = 0;
   uint64_t work_before_ = 0;  // when the period began
   int releases_left_ = 0;
+  bool has_rested_ = false;
 };
 
 }  // namespace kvfs::tools

@@ -31,5 +31,14 @@ TEST(RestWatch, ATrickleOfRequestsCountsAsRest) {
   EXPECT_EQ(ReleasesFor({5000, 20, 20, 20, 20, 5000}), "-xxxx-");
 }
 
+TEST(RestWatch, RestBeginsWithAQuietPeriodAndEndsWithWork) {
+  RestWatch watch;
+  watch.IsDue(0, 5000);
+  EXPECT_FALSE(watch.IsResting(5000));
+  watch.IsDue(RestWatch::kPeriodMicros, 5020);
+  EXPECT_TRUE(watch.IsResting(5040));
+  EXPECT_FALSE(watch.IsResting(6000));
+}
+
 }  // namespace
 }  // namespace kvfs::tools
