@@ -4,6 +4,7 @@
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record_cursor.h"
+#include "kvcore/model/cluster_items.h"
 #include "kvcore/model/store_items.h"
 #include "kvcore/versioning/merge.h"
 
