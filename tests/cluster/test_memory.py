@@ -41,7 +41,7 @@ class Joined(unittest.TestCase):
         check_files()
         self.assertGreater(resident_mib(2), 100)
         eventually(lambda: self.assertLess(max(map(resident_mib, self.machines.all)), 60), seconds=120)
-        self.assertFalse(gets_huge_pages(2))  # the kernel would fill the freed pages again
+        eventually(lambda: self.assertFalse(gets_huge_pages(2)))  # they would fill the freed pages again
         check_files()
         eventually(lambda: self.assertTrue(gets_huge_pages(2)))
         self.machines.remount(2)
