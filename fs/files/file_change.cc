@@ -17,7 +17,7 @@ constexpr uint64_t kCopyStepBytes = 1u << 20;
 
 // REQUIRES: ops held. What is buffered is published first.
 Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange change, bool frees_space,
-                                           bool begins_draft) {
+                                           bool begins_hold) {
   auto guard = co_await state->publishing.Lock();
   const uint64_t losses = state->losses;
   const Errno folded = co_await compactor_.FoldIfShared(state);
@@ -46,14 +46,13 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
   options.may_use_reserve = frees_space;
   options.of_writer = true;
   options.losses = losses;
-  options.begins_draft = begins_draft;
-  if (begins_draft && publisher_.announces_writers()) {
-    similar_.NoteOverwritten(state->inode.record);
-    ArmDraftTimer();
+  if (begins_hold && publisher_.announces_writers()) {
+    const Errno held = co_await HoldEmptied(state);
+    KVFS_CO_RETURN_IF_ERROR(held);
   }
   std::function<void()> note = [this, state, drops_dirty, mtime = *options.mtime] {
     state->last_write = mtime;
-    state->changed_micros = env_.clock->MonotonicMicros();
+    holds_.NoteWrite(state->ref.ino, FileHold::kEarnestBytes, env_.clock->MonotonicMicros());
     if (drops_dirty) {
       DropDirty(state);
     }
@@ -71,10 +70,11 @@ Task<Errno> FileManagerImpl::ChangeContent(FileState* state, ContentChange chang
     std::function<void()> no_action = [] {};
     changed = co_await publisher_.Publish(state, nullptr, trim, no_action);
   }
+  ReviewHold(state);
   co_return changed;
 }
 
-Task<FsResult<Attr>> FileManagerImpl::Truncate(InodeRef ref, uint64_t size, bool may_draft) {
+Task<FsResult<Attr>> FileManagerImpl::Truncate(InodeRef ref, uint64_t size, bool may_hold) {
   if (size > kMaxFileBytes) {
     co_return Errno(EFBIG);
   }
@@ -91,7 +91,7 @@ Task<FsResult<Attr>> FileManagerImpl::Truncate(InodeRef ref, uint64_t size, bool
   }
   ContentChange change;
   change.set_size = size;
-  Errno changed = co_await ChangeContent(state, std::move(change), shrinks, may_draft && size == 0);
+  Errno changed = co_await ChangeContent(state, std::move(change), shrinks, may_hold && size == 0);
   if (!changed.ok()) {
     co_return changed == Errno(ENOENT) ? Errno(EIO) : changed;
   }

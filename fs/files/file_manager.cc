@@ -89,11 +89,12 @@ Task<Errno> FileManagerImpl::Release(InodeRef ref, FileHandle handle, bool is_wr
   bool closes = false;
   {
     std::lock_guard lock(pin->mutex);
-    closes = (is_writer || pin->handles.size() == 1) && pin->stage != writers::Stage::kClosed;
+    closes = (is_writer || pin->handles.size() == 1) &&
+             (pin->stage != writers::Stage::kClosed || (!pin->dirty.empty() && HoldOf(ref.ino)));
   }
   Errno closed;
   if (closes) {
-    closed = co_await PublishUpTo(pin.get(), writers::Stage::kClosed, false);
+    closed = co_await PublishAndClose(pin.get());
   }
   Pin handles_pin;
   std::lock_guard lock(pin->mutex);
@@ -102,6 +103,10 @@ Task<Errno> FileManagerImpl::Release(InodeRef ref, FileHandle handle, bool is_wr
   }
   if (pin->handles.empty() && pin->dirty.empty()) {
     pin->ForgetWriting();
+  }
+  // After a failure it lasts until the buffers are published.
+  if ((is_writer || pin->handles.empty()) && closed.ok()) {
+    holds_.End(ref.ino);
   }
   pin->lost_handles.erase(handle);
   handles_pin = files_.Adopt(pin.get());

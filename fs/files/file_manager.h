@@ -65,7 +65,14 @@ using FileHandle = uint64_t;
 struct WriteSource {
   FileHandle handle = 0;
   bool may_continue = false;  // appended bytes may be only the first part of a write(2)
-  bool may_draft = false;     // the bytes may be committed before other machines show them
+  bool may_hold = false;      // the bytes may be committed before other machines show them
+};
+
+// Why a local-first mount keeps the changes of a file from the other machines for now.
+enum class HoldKind : uint8_t {
+  kNewFile,    // its writer has created it, or found it empty
+  kOverwrite,  // its writer has emptied it
+  kBuffer,     // only a pause of the writers has caused its last commit
 };
 
 class FileManager {
@@ -98,17 +105,19 @@ class FileManager {
                                          WriteSource source = {}) = 0;
   // close(2): what is buffered is published, in the kernel (survives the daemon). Cheap when clean.
   // `is_last`: the writer is unlikely to have another descriptor, so this commit can say so,
-  // unless the file was truncated: only Release() finishes that draft.
+  // unless the file was truncated: only Release() closes that.
   virtual Task<Errno> Flush(InodeRef ref, FileHandle handle, bool is_last = true) = 0;
   // fsync(2): published and durable.
   virtual Task<Errno> Fsync(InodeRef ref, FileHandle handle) = 0;
 
-  // With `may_draft`, other local-first machines keep the old content of an open file that is
+  // With `may_hold`, other local-first machines keep the old content of an open file that is
   // emptied, until its writer closes or syncs it, or pauses.
-  virtual Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_draft = false) = 0;
+  virtual Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_hold = false) = 0;
+  // Precedes the creation of a file under `entry`, which they then lack for as long.
+  virtual Task<Errno> HoldNewFile(InodeRef ref, client::ItemKey entry) = 0;
   // Publishes what is buffered, and lets other machines show it.
-  virtual Task<Errno> FinishDraft(InodeRef ref, FileHandle handle) = 0;
-  virtual bool IsDraft(Ino ino) const = 0;
+  virtual Task<Errno> EndHold(InodeRef ref, FileHandle handle) = 0;
+  virtual std::optional<HoldKind> HoldOf(Ino ino) const = 0;
   // Closes the files that this machine was writing when its last mount ended.
   virtual Task<Errno> CloseAbandoned() = 0;
   // `mode`: FALLOC_FL_* of fallocate(2).
@@ -194,10 +203,10 @@ class FileManager {
   // From now on RunDueWork begins no line, also where it is under way. They stay in the index.
   virtual void InterruptWork() = 0;
 
-  // Publishes what is buffered now. The draft of an overwrite goes on.
+  // Publishes what is buffered now. New and overwritten files stay held.
   virtual Task<Errno> PublishAll() = 0;
-  // As FinishDraft(), for all files.
-  virtual Task<Errno> FinishDrafts() = 0;
+  // As EndHold(), for all files.
+  virtual Task<Errno> EndHolds() = 0;
   // Publishes everything; with `sync` makes it durable. For umount and SIGTERM.
   virtual Task<Errno> Drain(bool sync) = 0;
 

@@ -5,6 +5,7 @@
 
 #include "fs/files/conflict_content.h"
 #include "fs/files/due_work.h"
+#include "fs/files/file_holds.h"
 #include "fs/files/file_manager.h"
 #include "fs/files/file_table.h"
 #include "fs/files/orphan_holder.h"
@@ -33,9 +34,10 @@ class FileManagerImpl final : public FileManager {
                                  WriteSource source) override;
   Task<Errno> Flush(InodeRef ref, FileHandle handle, bool is_last) override;
   Task<Errno> Fsync(InodeRef ref, FileHandle handle) override;
-  Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_draft) override;
-  Task<Errno> FinishDraft(InodeRef ref, FileHandle handle) override;
-  bool IsDraft(Ino ino) const override;
+  Task<FsResult<Attr>> Truncate(InodeRef ref, uint64_t size, bool may_hold) override;
+  Task<Errno> HoldNewFile(InodeRef ref, client::ItemKey entry) override;
+  Task<Errno> EndHold(InodeRef ref, FileHandle handle) override;
+  std::optional<HoldKind> HoldOf(Ino ino) const override { return holds_.KindOf(ino); }
   Task<Errno> CloseAbandoned() override;
   Task<Errno> Fallocate(InodeRef ref, int mode, uint64_t offset, uint64_t size) override;
   Task<FsResult<uint64_t>> Seek(InodeRef ref, uint64_t offset, int whence) override;
@@ -87,7 +89,7 @@ class FileManagerImpl final : public FileManager {
   }
   void InterruptWork() override { work_.Interrupt(); }
   Task<Errno> PublishAll() override;
-  Task<Errno> FinishDrafts() override;
+  Task<Errno> EndHolds() override { return EndHoldsRestingSince(INT64_MAX); }
   Task<Errno> Drain(bool sync) override;
   Stats GetStats() const override;
   void DropCachedChunks() override { chunks_.EvictAll(); }
@@ -150,16 +152,23 @@ class FileManagerImpl final : public FileManager {
   Errno TakeError(FileState* state, FileHandle handle, Errno direct);
 
   // ---- telling other machines of writers (file_writers.cc)
-  // As PublishDirty(), and then the writer is at most at `stage`.
-  Task<Errno> PublishUpTo(FileState* state, writers::Stage stage, bool sync);
-  // The same for all files whose last write was before that time.
-  Task<Errno> RetreatAll(writers::Stage stage, int64_t changed_before);
-  void ArmDraftTimer();
-  Task<void> FinishPausedDrafts();
+  // Publishes what is buffered, and says that the writer has closed the file.
+  Task<Errno> PublishAndClose(FileState* state);
+  Task<Errno> CloseAll();
+  Task<Errno> BeginHold(InodeRef ref, FileHold hold, std::optional<client::ItemKey> entry = {});
+  // These three require state->publishing.
+  Task<Errno> HoldEmptied(FileState* state);
+  Task<Errno> HoldBuffer(FileState* state, const Generation* generation);
+  // Ends the hold if the last commit has left a file that must not be held.
+  void ReviewHold(FileState* state);
+  // A file whose buffers cannot be published stays held.
+  Task<Errno> EndHoldsRestingSince(int64_t micros);
+  void ArmHoldTimer();
+  Task<void> EndRestedHolds();
 
   // ---- changing
   Task<Errno> ChangeContent(FileState* state, ContentChange change, bool frees_space,
-                            bool begins_draft = false);
+                            bool begins_hold = false);
   Task<Errno> EraseRange(FileState* state, uint64_t begin, uint64_t end);
   Task<Errno> ShareChunks(FileState* from, FileState* to, uint64_t from_chunk, uint64_t to_chunk,
                           uint64_t count, uint64_t to_end);
@@ -180,7 +189,8 @@ class FileManagerImpl final : public FileManager {
   QuotaMeter* quotas_ = nullptr;
   std::function<bool(Ino)> is_held_;
   FileTable files_;
-  std::atomic<bool> draft_timer_armed_{false};
+  FileHolds holds_{client_};
+  std::atomic<bool> hold_timer_armed_{false};
   SpaceBudget space_;
   WriteBackReport write_back_{options_.jobs};
   OrphanReclaimer orphans_;

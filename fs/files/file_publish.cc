@@ -67,6 +67,10 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
     }
     co_await env::SleepFor(env_.scheduler, kPollMicros);
   }
+  if (is_early && publisher_.announces_writers()) {
+    const Errno held = co_await HoldBuffer(state, generation.get());
+    KVFS_CO_RETURN_IF_ERROR(held);
+  }
   ContentChange change;
   change.data = &generation->buffer;
   change.data_extends = true;
@@ -78,7 +82,6 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
   options.sync = sync;
   options.may_use_reserve = may_use_reserve;
   options.of_writer = true;
-  options.is_early = is_early;
   options.generation = generation.get();
   std::function<void()> pop = [this, state] {
     files_.dirty_bytes.fetch_sub(state->dirty.front()->charged_bytes, std::memory_order_relaxed);
@@ -114,6 +117,7 @@ Task<Errno> FileManagerImpl::PublishOldestLocked(FileState* state, bool sync,
     }
   }
   if (published.ok()) {
+    ReviewHold(state);
     co_return published;
   }
   // What is still buffered is tried again; whoever has the file open is told.
@@ -152,8 +156,9 @@ Task<Errno> FileManagerImpl::PublishDirtyLocked(FileState* state, Extent extent,
     }
     *synced |= sync && is_last;
   }
-  if (extent == Extent::kAll && state->early_since_micros.has_value()) {
-    co_return co_await publisher_.Retreat(state, writers::Stage::kOpen);
+  // A hold that stands in for the buffer ends with any commit that would have emptied that.
+  if (extent != Extent::kEarly && HoldOf(state->ref.ino) == HoldKind::kBuffer) {
+    holds_.End(state->ref.ino);
   }
   co_return Errno();
 }
@@ -268,9 +273,6 @@ Task<void> FileManagerImpl::PublishIfQuiet() {
     co_return;
   }
   co_await MakeDurable(now, Extent::kEarly);
-  if (publisher_.announces_writers()) {
-    ArmDraftTimer();
-  }
 }
 
 Task<void> FileManagerImpl::MakeDurable(int64_t until_micros, Extent extent) {
@@ -311,16 +313,15 @@ Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle, bool is_last
     std::lock_guard lock(pin->mutex);
     // A shell closes the file that it has just opened, and a duplicate for each `echo >&2`.
     const bool has_bytes = !pin->dirty.empty() || (pin->loaded && pin->content->size > 0);
-    const bool is_early = pin->early_since_micros.has_value();
-    const bool is_overwrite = pin->stage == writers::Stage::kDraft && !is_early;
-    is_last = is_last && has_bytes && !is_overwrite;
-    is_dirty =
-        !pin->dirty.empty() || is_early || (is_last && pin->stage != writers::Stage::kClosed);
+    const std::optional<HoldKind> hold = HoldOf(ref.ino);
+    is_last = is_last && has_bytes && hold != HoldKind::kOverwrite;
+    is_dirty = !pin->dirty.empty() || hold == HoldKind::kBuffer ||
+               (is_last && pin->stage != writers::Stage::kClosed);
   }
   Errno published;
   if (is_dirty) {
     FinishAppends(pin.get(), handle);
-    auto publishing = is_last ? PublishUpTo(pin.get(), writers::Stage::kClosed, false)
+    auto publishing = is_last ? PublishAndClose(pin.get())
                               : PublishDirty(pin.get(), Extent::kAll, false);
     published = co_await publishing;
   }
@@ -330,7 +331,13 @@ Task<Errno> FileManagerImpl::Flush(InodeRef ref, FileHandle handle, bool is_last
 Task<Errno> FileManagerImpl::Fsync(InodeRef ref, FileHandle handle) {
   Pin pin = files_.Acquire(ref);
   FinishAppends(pin.get(), handle);
-  const Errno published = co_await PublishUpTo(pin.get(), writers::Stage::kOpen, true);
+  Errno published;
+  if (HoldOf(ref.ino).has_value()) {  // first, since the sync may wait for other machines
+    published = co_await EndHold(ref, handle);
+  }
+  if (published.ok()) {
+    published = co_await PublishDirty(pin.get(), Extent::kAll, true);
+  }
   co_return TakeError(pin.get(), handle, published);
 }
 
@@ -344,16 +351,13 @@ Task<Errno> FileManagerImpl::Publish(InodeRef ref, FileHandle handle) {
   co_return published;
 }
 
-Task<Errno> FileManagerImpl::FinishDraft(InodeRef ref, FileHandle handle) {
-  Pin pin = files_.Find(ref.ino);
-  if (!pin) {
-    co_return Errno();
+Task<Errno> FileManagerImpl::EndHold(InodeRef ref, FileHandle handle) {
+  const Errno published = co_await Publish(ref, handle);
+  if (published.ok()) {
+    holds_.End(ref.ino);
   }
-  FinishAppends(pin.get(), handle);
-  co_return co_await PublishUpTo(pin.get(), writers::Stage::kOpen, false);
+  co_return published;
 }
-
-Task<Errno> FileManagerImpl::FinishDrafts() { return RetreatAll(writers::Stage::kOpen, INT64_MAX); }
 
 Task<Errno> FileManagerImpl::PublishAll() {
   Errno first;
@@ -370,12 +374,12 @@ Task<Errno> FileManagerImpl::Drain(bool sync) {
   co_await background_.Drain();
   timer_armed_.store(false);
   quiet_timer_armed_.store(false);
-  draft_timer_armed_.store(false);
-  const Errno finished = co_await FinishDrafts();
+  hold_timer_armed_.store(false);
+  const Errno finished = co_await EndHolds();
   const Errno published = co_await PublishAll();
   Errno first = finished.ok() ? published : finished;
   if (first.ok()) {
-    first = co_await RetreatAll(writers::Stage::kClosed, INT64_MAX);
+    first = co_await CloseAll();
   }
   if (sync) {
     const Status status = co_await client_->Sync();
@@ -385,6 +389,9 @@ Task<Errno> FileManagerImpl::Drain(bool sync) {
   }
   if (files_.HasDirty()) {
     ArmAgeTimer();
+  }
+  if (!holds_.empty()) {
+    ArmHoldTimer();
   }
   co_return first;
 }

@@ -23,9 +23,9 @@
 #include "fs/model/conflict.h"
 #include "fs/model/inode_store.h"
 #include "fs/model/lineage.h"
+#include "fs/model/writers.h"
 #include "fs/files/file_manager.h"
 #include "fs/files/write_buffer.h"
-#include "fs/files/writer_state.h"
 #include "kvcore/env/async_mutex.h"
 
 namespace kvfs::fs {
@@ -52,8 +52,8 @@ struct Generation {
   int64_t written_micros = 0;  // of the last write
   uint64_t number = 0;
   bool sealed = false;
-  bool may_draft = false;  // as in WriteSource
-  std::optional<writers::Stage> ends_in;  // if it has been closed or synced since
+  bool may_hold = false;  // as in WriteSource
+  bool is_last = false;   // its writer has closed the file since
   int64_t charged_bytes = 0;  // its share of FileTable::dirty_bytes
   int64_t rewritten_bytes = 0;  // and of FileTable::rewritten_bytes
 
@@ -107,13 +107,9 @@ struct FileState {
   env::AsyncMutex ops;
   env::AsyncMutex publishing;
 
-  WriterState writer;  // guarded by `publishing`
-
   mutable std::mutex mutex;
-  writers::Stage stage = writers::Stage::kClosed;  // a copy of writer.stage()
-  int64_t changed_micros = 0;                      // when a program last wrote
-  // Set while the draft only stands in for buffered writes, to the time of the first of them.
-  std::optional<int64_t> early_since_micros;
+  // What the other machines are told of its writers. Changing it also requires `publishing`.
+  writers::Stage stage = writers::Stage::kClosed;
   bool loaded = false;  // then `inode` and `content` are set
   bool gone = false;    // the inode has been reclaimed
   bool is_reclaimed = false;  // by another mount; a merge can still bring it back

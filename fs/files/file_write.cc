@@ -145,9 +145,9 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
       generation.unfinished_by = source.may_continue ? source.handle : 0;
       generation.unfinished_since_micros = now;
     }
-    generation.may_draft = source.may_draft;
+    generation.may_hold = source.may_hold;
     generation.mtime = mtime;
-    generation.written_micros = pin->changed_micros = now;
+    generation.written_micros = now;
     if (lost == nullptr) {
       pin->last_write = mtime;
       pin->dirty_end = std::max(pin->dirty_end, offset + data.size());
@@ -167,6 +167,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
       files_.SetDirty(pin.get(), now);
     }
   }
+  holds_.NoteWrite(pin->ref.ino, data.size(), now);
   if (is_full) {
     PostPublish(pin);
   }

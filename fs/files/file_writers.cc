@@ -1,93 +1,123 @@
-// FileManager: when other machines hear that a writer has finished.
+// FileManager: when other machines show a file, and hear that its writer has finished.
 
 #include <algorithm>
 
 #include "fs/files/file_manager_impl.h"
 #include "fs/model/item_pages.h"
 #include "fs/model/keys.h"
+#include "kvcore/api/local_replica.h"
 
 namespace kvfs::fs {
 
-using writers::Stage;
-
-Task<Errno> FileManagerImpl::PublishUpTo(FileState* state, Stage stage, bool sync) {
-  bool is_beyond = false;
-  if (publisher_.announces_writers()) {
-    const std::lock_guard lock(state->mutex);
-    is_beyond = state->dirty.empty() && state->stage > stage;
-    if (!state->dirty.empty()) {  // so that it takes no commit of its own
-      state->dirty.back()->ends_in = stage;
-    }
+Task<Errno> FileManagerImpl::PublishAndClose(FileState* state) {
+  if (const std::lock_guard lock(state->mutex); !state->dirty.empty()) {
+    state->dirty.back()->is_last = true;  // so that it takes no commit of its own
   }
-  Errno done;
-  if (!is_beyond) {
-    done = co_await PublishDirty(state, Extent::kAll, sync);
-    const std::lock_guard lock(state->mutex);
-    is_beyond = done.ok() && state->stage > stage;
-  }
-  if (is_beyond) {
-    {
-      const auto guard = co_await state->publishing.Lock();
-      done = co_await publisher_.Retreat(state, stage);
-    }
-    if (done.ok() && sync) {
-      done = co_await PublishDirty(state, Extent::kAll, sync);
-    }
-  }
-  co_return done;
+  const auto guard = co_await state->publishing.Lock();
+  bool synced = false;
+  const Errno published = co_await PublishDirtyLocked(state, Extent::kAll, false, &synced);
+  KVFS_CO_RETURN_IF_ERROR(published);
+  co_return co_await publisher_.CloseWriter(state);
 }
 
-bool FileManagerImpl::IsDraft(Ino ino) const {
-  const Pin pin = publisher_.announces_writers() ? files_.Find(ino) : Pin();
-  if (!pin) {
-    return false;
-  }
-  const std::lock_guard lock(pin->mutex);
-  return pin->stage == Stage::kDraft;
-}
-
-Task<Errno> FileManagerImpl::RetreatAll(Stage stage, int64_t changed_before) {
+Task<Errno> FileManagerImpl::CloseAll() {
   Errno first;
   for (const InodeRef ref :
        publisher_.announces_writers() ? files_.All() : std::vector<InodeRef>()) {
-    const Pin pin = files_.Find(ref.ino);
-    if (!pin) {
-      continue;
+    if (const Pin pin = files_.Find(ref.ino)) {
+      const Errno closed = co_await PublishAndClose(pin.get());
+      first = first.ok() ? closed : first;
     }
-    int64_t changed = 0;
-    if (const std::lock_guard lock(pin->mutex); pin->stage > stage) {
-      // A draft that stands in for the buffer shows when that would have been committed for its
-      // age.
-      changed = pin->early_since_micros.has_value()
-                    ? *pin->early_since_micros - options_.max_dirty_micros / 2
-                    : pin->changed_micros;
-    } else {
-      continue;
-    }
-    Errno done;
-    if (changed < changed_before) {
-      done = co_await PublishUpTo(pin.get(), stage, false);
-    }
-    if (changed >= changed_before || !done.ok()) {
-      ArmDraftTimer();
-    }
-    first = first.ok() ? done : first;
   }
   co_return first;
 }
 
-void FileManagerImpl::ArmDraftTimer() {
-  if (!draft_timer_armed_.exchange(true)) {
-    background_.PostAfter(options_.max_dirty_micros / 5, env::Priority::kFlush,
-                          [this] { return FinishPausedDrafts(); });
+// ---- Holds ----
+
+Task<Errno> FileManagerImpl::BeginHold(InodeRef ref, FileHold hold,
+                                       std::optional<client::ItemKey> entry) {
+  const Errno begun = co_await holds_.Begin(ref, hold, std::move(entry));
+  ArmHoldTimer();
+  co_return begun;
+}
+
+Task<Errno> FileManagerImpl::HoldNewFile(InodeRef ref, client::ItemKey entry) {
+  const FileHold hold{.kind = HoldKind::kNewFile, .active_micros = env_.clock->MonotonicMicros()};
+  return BeginHold(ref, hold, std::move(entry));
+}
+
+Task<Errno> FileManagerImpl::HoldEmptied(FileState* state) {
+  FileHold hold{.active_micros = env_.clock->MonotonicMicros()};
+  {
+    const std::lock_guard lock(state->mutex);
+    if (state->handles.empty() || state->inode.record.has_family()) {
+      co_return Errno();
+    }
+    const bool hides_content =
+        state->content->size > 0 || HoldOf(state->ref.ino) == HoldKind::kOverwrite;
+    hold.kind = hides_content ? HoldKind::kOverwrite : HoldKind::kNewFile;
+  }
+  similar_.NoteOverwritten(state->inode.record);
+  co_return co_await BeginHold(state->ref, hold);
+}
+
+Task<Errno> FileManagerImpl::HoldBuffer(FileState* state, const Generation* generation) {
+  if (const std::lock_guard lock(state->mutex);
+      // Appended writes are whole, and logs are joined only when they show.
+      !generation->may_hold || generation->appended_from.has_value() ||
+      generation->lost != nullptr || state->handles.empty() || state->inode.record.has_family() ||
+      HoldOf(state->ref.ino).has_value()) {
+    co_return Errno();
+  }
+  // It has rested when the buffer would have been committed for its age.
+  const FileHold hold{.kind = HoldKind::kBuffer,
+                      .active_micros = generation->since_micros - options_.max_dirty_micros / 2};
+  co_return co_await BeginHold(state->ref, hold);
+}
+
+void FileManagerImpl::ReviewHold(FileState* state) {
+  if (!HoldOf(state->ref.ino).has_value()) {
+    return;
+  }
+  const client::ContentCache* const cache = client_->local_replica()->cache();
+  const std::lock_guard lock(state->mutex);
+  const pb::Inode& record = state->inode.record;
+  // A database flows as a family. A thin machine can evict no chunk of a held file.
+  if (record.has_family() || (cache->is_on() && record.size() > cache->limit_bytes() / 2)) {
+    holds_.End(state->ref.ino);
   }
 }
 
-Task<void> FileManagerImpl::FinishPausedDrafts() {
-  draft_timer_armed_ = false;
-  const int64_t paused_since = env_.clock->MonotonicMicros() - options_.max_dirty_micros;
+Task<Errno> FileManagerImpl::EndHoldsRestingSince(int64_t micros) {
+  Errno first;
+  for (const Ino ino : holds_.RestingSince(micros)) {
+    Errno published;
+    if (const Pin pin = files_.Find(ino)) {
+      published = co_await PublishDirty(pin.get(), Extent::kAll, false);
+    }
+    if (published.ok()) {
+      holds_.End(ino);
+    }
+    first = first.ok() ? published : first;
+  }
+  co_return first;
+}
+
+void FileManagerImpl::ArmHoldTimer() {
+  if (!hold_timer_armed_.exchange(true)) {
+    background_.PostAfter(options_.max_dirty_micros / 5, env::Priority::kFlush,
+                          [this] { return EndRestedHolds(); });
+  }
+}
+
+Task<void> FileManagerImpl::EndRestedHolds() {
+  hold_timer_armed_ = false;
+  const int64_t since = env_.clock->MonotonicMicros() - options_.max_dirty_micros;
   // It is tried again, and the next close or fsync reports the error.
-  (void)(co_await RetreatAll(Stage::kOpen, paused_since + 1)).ok();
+  (void)(co_await EndHoldsRestingSince(since)).ok();
+  if (!holds_.empty()) {
+    ArmHoldTimer();
+  }
 }
 
 Task<Errno> FileManagerImpl::CloseAbandoned() {

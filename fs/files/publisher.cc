@@ -97,11 +97,6 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness, Readers 
   if (!inode.ok()) {
     co_return inode.error() == Errno(ENOENT) ? Errno(ESTALE) : inode.error();
   }
-  if (state->writer.stage() == writers::Stage::kDraft && !client_->local_replica()->has_tree()) {
-    // Another member has answered, and shows the content that the draft is to replace.
-    const Errno finished = co_await Retreat(state, writers::Stage::kOpen);
-    co_return finished.ok() ? kRetry : finished;
-  }
   {
     // Every change of the content changes the record too.
     std::lock_guard lock(state->mutex);
@@ -370,9 +365,12 @@ void Publisher::StampContent(const PublishOptions& options, pb::Inode* record) c
   }
 }
 
-writers::Writer Publisher::WriterOf(const FileState& state, writers::Stage stage) const {
-  return {state.ref, client_->local_replica()->node_id(), stage,
-          machine_.substr(0, kMaxWriterBytes)};
+client::Txn Publisher::AnnouncementOf(const FileState& state, writers::Stage stage) const {
+  client::Txn txn;
+  txn.pk = writers::Pk();
+  txn.writes.push_back(writers::WriteOf({state.ref, client_->local_replica()->node_id(), stage,
+                                         machine_.substr(0, kMaxWriterBytes)}));
+  return txn;
 }
 
 writers::Stage Publisher::NextStage(FileState* state, const PublishOptions& options,
@@ -386,34 +384,21 @@ writers::Stage Publisher::NextStage(FileState* state, const PublishOptions& opti
   if (!options.of_writer) {
     return state->stage;
   }
-  if (options.begins_draft && state->content->size > 0) {
-    return Stage::kDraft;
-  }
-  // A draft that stands in for the buffer ends with any commit that would have emptied that.
-  Stage goes_on =
-      state->early_since_micros.has_value() ? Stage::kOpen : std::max(state->stage, Stage::kOpen);
-  if (options.is_early) {
-    // Appended writes are whole, and logs are joined only when they show.
-    const bool may_be_half =
-        options.generation->may_draft && !options.generation->appended_from.has_value();
-    goes_on = may_be_half ? Stage::kDraft : std::max(state->stage, Stage::kOpen);
-  }
-  return options.generation != nullptr ? options.generation->ends_in.value_or(goes_on) : goes_on;
+  const bool is_last = options.generation != nullptr && options.generation->is_last;
+  return is_last ? Stage::kClosed : Stage::kOpen;
 }
 
-Task<Errno> Publisher::Retreat(FileState* state, writers::Stage stage) {
-  if (state->writer.stage() <= stage) {
+Task<Errno> Publisher::CloseWriter(FileState* state) {
+  if (state->stage == writers::Stage::kClosed) {
     co_return Errno();
   }
   client::Commit commit;
   commit.may_use_reserve = true;
-  state->writer.Prepare(WriterOf(*state, stage), /*may_drop_former=*/false, &commit);
+  commit.txns.push_back(AnnouncementOf(*state, writers::Stage::kClosed));
   const auto result = co_await client_->Submit(std::move(commit));
   if (result.status.ok()) {
-    state->writer.Confirm();
     const std::lock_guard lock(state->mutex);
-    state->stage = stage;
-    state->early_since_micros.reset();
+    state->stage = writers::Stage::kClosed;
   }
   co_return ToErrno(result.status);
 }
@@ -487,10 +472,10 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   if (options->generation != nullptr) {
     commit.age_micros = clock_->MonotonicMicros() - options->generation->written_micros;
   }
-  if (announces_writers()) {
-    const bool may_drop_former = !options->of_writer || state->early_since_micros.has_value();
-    state->writer.Prepare(WriterOf(*state, NextStage(state, *options, inode.record)),
-                          may_drop_former, &commit);
+  const writers::Stage stage =
+      announces_writers() ? NextStage(state, *options, inode.record) : state->stage;
+  if (stage != state->stage) {
+    commit.txns.push_back(AnnouncementOf(*state, stage));
   }
   const bool is_synced = commit.sync;
   auto result = co_await client_->Submit(std::move(commit));
@@ -501,13 +486,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
       co_await ancestors_.Keep(&state->inode.record, state->inline_bytes, &inode, branch);
     }
     std::lock_guard lock(state->mutex);
-    state->writer.Confirm();
-    const writers::Stage before = std::exchange(state->stage, state->writer.stage());
-    if (state->stage != writers::Stage::kDraft || options->begins_draft) {
-      state->early_since_micros.reset();
-    } else if (before != writers::Stage::kDraft && options->is_early) {
-      state->early_since_micros = options->generation->since_micros;
-    }
+    state->stage = stage;
     Take(state, std::move(inode), plan);
     state->may_be_lost = policy_.uses_remote_store && !is_synced && !result.degraded;
     (*published)();

@@ -25,8 +25,6 @@ struct PublishOptions {
   Generation* generation = nullptr;
   // For other changes: FileState::losses when they began. They fail with ESTALE after another.
   std::optional<uint64_t> losses;
-  bool begins_draft = false;
-  bool is_early = false;  // nothing but a pause of the writers has caused the commit
 };
 
 class Publisher {
@@ -69,11 +67,11 @@ class Publisher {
                       std::function<void()> published);
   // Whether other machines are told which files are being written.
   bool announces_writers() const { return policy_.announces_writers; }
-  // Takes the file's writer back to `stage`, if it is beyond that. Requires state->publishing.
-  Task<Errno> Retreat(FileState* state, writers::Stage stage);
+  // Says that the file is not being written any more, unless a commit has.
+  Task<Errno> CloseWriter(FileState* state);
 
  private:
-  writers::Writer WriterOf(const FileState& state, writers::Stage stage) const;
+  client::Txn AnnouncementOf(const FileState& state, writers::Stage stage) const;
   // Returns the stage in which a commit leaves the writer. `record` is the one that it writes.
   writers::Stage NextStage(FileState* state, const PublishOptions& options,
                            const pb::Inode& record) const;

@@ -25,7 +25,7 @@ class SimilarFiles {
   // the commit that removes its name and NoteRemoved().
   std::shared_ptr<const InodeRef> AnnounceRemoval(InodeRef ref);
   void NoteRemoved(InodeRef ref, uint64_t size);
-  // The file has become a draft, and other machines keep this version meanwhile.
+  // The file is held, and other machines keep this version meanwhile.
   void NoteOverwritten(const pb::Inode& record);
   // A LocalReplica::BaseFinder: returns their chunks at and beside the position.
   Task<std::vector<client::ChunkDrop>> FindBases(client::ChunkRef ref);

@@ -134,7 +134,7 @@ class SplitVfsImpl final : public SplitVfs {
   void SetEchoSink(EchoSink* sink) override { shared_->SetEchoSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
   Task<Errno> WriteBack() override;
-  Task<Errno> FinishDrafts() override { return shared_->FinishDrafts(); }
+  Task<Errno> EndHolds() override { return shared_->EndHolds(); }
   Task<void> ForgetName(Ino directory, Bytes name) override;
   Quotas* quotas() override { return shared_->quotas(); }
   history::History* history() override { return shared_->history(); }

@@ -27,7 +27,7 @@ client::Write WriteOf(const Writer& writer) {
   PutVarint64(&write.ck, writer.node);
   if (writer.stage != Stage::kClosed) {
     write.kind = client::Write::Kind::kPut;
-    write.value = (writer.stage == Stage::kDraft ? kDraftLetter : kOpenLetter) + writer.machine;
+    write.value = kOpenLetter + writer.machine;
   }
   return write;
 }

@@ -1,5 +1,5 @@
 // The items that say which files a local-first machine is still writing (doc/design/content.md).
-// Other machines raise no IN_CLOSE_WRITE for those, and do not show the ones that are drafts. Pure.
+// Other machines raise no IN_CLOSE_WRITE for those. Pure.
 #pragma once
 
 #include <optional>
@@ -12,7 +12,7 @@ namespace kvfs::fs::writers {
 enum class Stage : uint8_t {
   kClosed,  // has no item
   kOpen,
-  kDraft,  // it had content, and was truncated
+  kDraft,  // only in stores of 0.5 (fs/tree/drafts.h)
 };
 
 struct Writer {

@@ -230,8 +230,8 @@ class Vfs {
   virtual Task<Errno> WhileStill(std::function<Task<Errno>()> work) = 0;
   // Commits the buffered writes. Fails only if some remain, which Stop() would then lose.
   virtual Task<Errno> WriteBack() = 0;
-  // Lets the other local-first machines show the files that are still being overwritten.
-  virtual Task<Errno> FinishDrafts() = 0;
+  // Lets the other local-first machines show the files that are still being written.
+  virtual Task<Errno> EndHolds() = 0;
   // Somebody has put a name into the directory, or taken it away, not by way of this. Returns when
   // the kernel knows. Not to be awaited by whoever serves a request of the kernel.
   virtual Task<void> ForgetName(Ino directory, Bytes name) = 0;

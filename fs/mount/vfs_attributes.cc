@@ -61,7 +61,7 @@ Task<FsResult<Attr>> VfsImpl::ReadAttr(Ino ino, bool for_kernel) {
 }
 
 Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentials who) {
-  co_await closing_.Await();
+  co_await closing_.Await(ino);
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
@@ -148,7 +148,7 @@ Task<FsResult<Bytes>> VfsImpl::ReadLink(Ino ino) {
 }
 
 Task<Errno> VfsImpl::SetXattr(Ino ino, Bytes name, Bytes value, int flags, bool kill_sgid) {
-  co_await closing_.Await();
+  co_await closing_.Await(ino);
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();
@@ -207,7 +207,7 @@ Task<FsResult<std::vector<Bytes>>> VfsImpl::ListXattrs(Ino ino) {
 }
 
 Task<Errno> VfsImpl::RemoveXattr(Ino ino, Bytes name) {
-  co_await closing_.Await();
+  co_await closing_.Await(ino);
   auto ref = Ref(ino);
   if (!ref.ok()) {
     co_return ref.error();

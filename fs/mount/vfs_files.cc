@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "fs/model/groups.h"
+#include "fs/model/keys.h"
 #include "fs/model/names.h"
 #include "fs/model/posix.h"
 #include "fs/mount/vfs_impl.h"
@@ -38,6 +40,13 @@ Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t
   co_return Errno(EIO);
 }
 
+// Other machines must hear at once of logs, and of the files by which programs exclude each other.
+bool VfsImpl::MayHoldNewFile(InodeRef dir, ByteView name, int flags) const {
+  return policy_.announces_writers && (flags & O_ACCMODE) != O_RDONLY && (flags & O_APPEND) == 0 &&
+         !strong_.Has(dir.ino) && !units_.Concerns(name) && !units_.MayBeInUse(dir.ino) &&
+         !groups::MainFileOf(name).has_value();
+}
+
 Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
                                                Credentials who) {
   KVFS_CO_ASSIGN_OR_RETURN(const Bytes stored,
@@ -47,12 +56,19 @@ Task<FsResult<CreateReply>> VfsImpl::TryCreate(InodeRef dir, Bytes name, uint32_
     co_return ino.error();
   }
   const ReadMark mark = BeginRead();
+  const InodeRef ref{.ino = *ino, .home = dir.ino};
+  if (MayHoldNewFile(dir, name, flags)) {
+    const Bytes entry = keys::Dentry(keys::NameHash(client_->info().name_hash_key, stored), stored);
+    const Errno held = co_await files_->HoldNewFile(ref, {keys::DirectoryPk(dir.ino), entry});
+    KVFS_CO_RETURN_IF_ERROR(held);
+  }
   // From before its name appears until it is open nobody's unlink deletes it.
   open_set_.Pin(*ino);
   auto node =
       co_await namespace_.MakeNode(dir, stored, S_IFREG | (mode & ~uint32_t{S_IFMT}), 0, who, *ino);
   if (!node.ok()) {
     open_set_.Unpin(*ino);
+    (void)co_await files_->EndHold(ref, /*handle=*/0);  // nothing is buffered, so it cannot fail
     co_return node.error();
   }
   const OpenIntent intent{.flags = flags & ~O_TRUNC, .freshness = Freshness::kRecent, .who = who};
@@ -151,7 +167,7 @@ Task<FsResult<OpenReply>> VfsImpl::OpenRef(InodeRef ref, OpenIntent intent) {
   file->ref = ref;
   file->flags = flags;
   file->opener = intent.who.pid;
-  file->found_draft = file->is_for_writing() && (flags & O_TRUNC) == 0 && files_->IsDraft(ref.ino);
+  file->found_hold = file->is_for_writing() && (flags & O_TRUNC) == 0 && files_->HoldOf(ref.ino).has_value();
   if (locks_ != nullptr) {
     // An expired lock is discovered now, so that it does not make the new handle stale too.
     const Errno admitted = co_await fence_.Admit(ref.ino);
@@ -340,8 +356,8 @@ Task<Errno> VfsImpl::WriteBackPages() {
   co_return Errno(failed_writebacks_ == failed_before ? 0 : writeback_error_.load());
 }
 
-bool VfsImpl::IsBesideDraft(const OpenFile& file) const {
-  return file.found_draft && !file.has_written && files_->IsDraft(file.ref.ino);
+bool VfsImpl::IsBesideHold(const OpenFile& file) const {
+  return file.found_hold && !file.has_written && files_->HoldOf(file.ref.ino).has_value();
 }
 
 Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
@@ -357,14 +373,14 @@ Task<Errno> VfsImpl::Flush(Ino, uint64_t handle, uint32_t pid) {
   if (file->is_stale) {
     co_return Errno(file->has_written ? ESTALE : 0);
   }
-  // Only RELEASE is certain, but waiting for it costs a second commit, which only a draft is worth.
+  // Only RELEASE is certain, but waiting for it costs a second commit, which only an overwrite is worth.
   // A child that closes an inherited descriptor says nothing about its parent's.
-  const bool is_last = (pid == 0 || pid == file->opener) && !IsBesideDraft(*file);
+  const bool is_last = (pid == 0 || pid == file->opener) && !IsBesideHold(*file);
   const Errno done = co_await files_->Flush(file->ref, file->file, is_last);
   if (!done.ok()) {
     fence_.NoteUnpublished(file->ref.ino);
-  } else if (is_last && files_->IsDraft(file->ref.ino) && files_->SizeOf(file->ref.ino) > 0) {
-    closing_.NoteFlush(handle, file->ref);
+  } else if (is_last && files_->HoldOf(file->ref.ino).has_value()) {
+    closing_.NoteFlush(handle, file->ref, /*is_empty=*/files_->SizeOf(file->ref.ino) == 0);
   }
   co_return file->is_stale ? Errno(ESTALE) : done;
 }
@@ -387,7 +403,7 @@ Task<Errno> VfsImpl::Release(Ino, uint64_t handle) {
   }
   auto guard = co_await open_set_.HoldOpens(file->ref.ino);
   kernel_.NoteClosed(file->ref.ino, is_stale);
-  const bool is_writer = file->is_for_writing() && !IsBesideDraft(*file);
+  const bool is_writer = file->is_for_writing() && !IsBesideHold(*file);
   const Errno done = co_await files_->Release(file->ref, file->file, is_writer);
   closing_.NoteFinished(handle);
   ReclaimIfDue(file->ref.ino);

@@ -14,7 +14,7 @@
 #include "fs/names/namespace.h"
 #include "fs/cache/on_demand.h"
 #include "fs/mount/open/atime_queue.h"
-#include "fs/mount/open/closing_drafts.h"
+#include "fs/mount/open/closing_holds.h"
 #include "fs/mount/open/database_access.h"
 #include "fs/mount/derived_conflicts.h"
 #include "fs/mount/coherence/directory_moves.h"
@@ -128,7 +128,7 @@ class VfsImpl final : public Vfs {
   void SetEchoSink(EchoSink* sink) override { events_.SetSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
   Task<Errno> WriteBack() override;
-  Task<Errno> FinishDrafts() override { return files_->FinishDrafts(); }
+  Task<Errno> EndHolds() override { return files_->EndHolds(); }
   Task<void> ForgetName(Ino directory, Bytes name) override {
     return kernel_.ForgetName(directory, std::move(name));
   }
@@ -182,6 +182,7 @@ class VfsImpl final : public Vfs {
   void ReclaimIfDue(Ino ino);
   // Opens by place; ENOENT if the inode is gone.
   Task<FsResult<OpenReply>> OpenRef(InodeRef ref, OpenIntent intent);
+  bool MayHoldNewFile(InodeRef dir, ByteView name, int flags) const;
   Task<FsResult<CreateReply>> TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
                                         Credentials who);
   Task<FsResult<CreateReply>> TryOpenExisting(InodeRef dir, Bytes name, OpenIntent intent);
@@ -217,11 +218,11 @@ class VfsImpl final : public Vfs {
   Task<Errno> CatchUpWithLocks(InodeRef ref);
   // Commits what was written under the file's locks. fsync or close reports an error.
   Task<void> PublishLocked(InodeRef ref, FileHandle handle);
-  // Lets the next holder of a lock see the files that were overwritten and closed under it.
-  Task<void> FinishClosedDrafts();
-  // Whether the handle has only seen the draft of another, as that of touch(1) has. Closing it then
+  // Lets the next holder of a lock see the files that were written and closed under it.
+  Task<void> EndClosedHolds();
+  // Whether the handle has only seen the hold of another, as that of touch(1) has. Closing it then
   // says nothing about the writer.
-  bool IsBesideDraft(const OpenFile& file) const;
+  bool IsBesideHold(const OpenFile& file) const;
 
   // Commits a WAL if the write that ends at `end` has completed a transaction.
   Task<Errno> FlushTransaction(InodeRef wal, uint64_t handle, uint64_t end);
@@ -284,7 +285,7 @@ class VfsImpl final : public Vfs {
       {RewindClient(), env_.scheduler, &rewind_names_, files_.get(), &git_files_, policy_}};
   std::unique_ptr<OnDemand> on_demand_;
   HandleTable handles_;
-  ClosingDrafts closing_{env_};
+  ClosingHolds closing_{env_};
   AtimeQueue atimes_;
   // Of the latest pass of worker_, which alone uses them.
   int64_t work_began_millis_ = 0;

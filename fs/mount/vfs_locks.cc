@@ -43,6 +43,10 @@ Task<Errno> VfsImpl::SetLock(Ino ino, uint64_t handle, LockRequest request,
     co_return ENOSYS;
   }
   files_->EndReading(file->ref.ino, file->file);  // the holder must see the latest content
+  if (files_->HoldOf(ino) == HoldKind::kNewFile) {  // else others would lock a file of their own
+    const Errno shown = co_await files_->EndHold(file->ref, file->file);
+    KVFS_CO_RETURN_IF_ERROR(shown);
+  }
   const LockOwner owner = locks_->Owner(request.owner, request.kind);
   co_await locks_->UseHandle(file->ref, owner, handle);
   const FileLock wanted = ToLock(request, owner);
@@ -121,10 +125,10 @@ Task<void> VfsImpl::DropLocks(Ino ino, uint64_t owner) {
   if (locks_->Holds(ino, whose)) {
     // A killed program closes its database before the companions.
     co_await fence_.PublishCompanions(ino);
-    if (files_->IsDraft(ino)) {  // the flush has committed it
+    if (files_->HoldOf(ino).has_value()) {  // the flush has committed it
       co_await PublishLocked(*ref, 0);
     } else {
-      co_await FinishClosedDrafts();
+      co_await EndClosedHolds();
     }
     co_await locks_->Drop(*ref, whose);
     fence_.Prune(ino);
@@ -145,18 +149,18 @@ Task<void> VfsImpl::DropLocksOf(InodeRef ref, uint64_t handle) {
 
 Task<void> VfsImpl::PublishLocked(InodeRef ref, FileHandle handle) {
   co_await fence_.PublishCompanions(ref.ino);
-  const Errno published = co_await files_->FinishDraft(ref, handle);
+  const Errno published = co_await files_->EndHold(ref, handle);
   if (!published.ok()) {
     fence_.NoteUnpublished(ref.ino);
   }
-  co_await FinishClosedDrafts();
+  co_await EndClosedHolds();
 }
 
 // A program that exits flushes all its files, and drops its locks, before it releases any.
-Task<void> VfsImpl::FinishClosedDrafts() {
+Task<void> VfsImpl::EndClosedHolds() {
   for (const auto& [handle, file] : closing_.LikelyClosed()) {
     // The release tries again.
-    (void)(co_await files_->FinishDraft(file, /*handle=*/0)).ok();
+    (void)(co_await files_->EndHold(file, /*handle=*/0)).ok();
     closing_.NoteFinished(handle);
   }
   co_await closing_.Await();

@@ -258,16 +258,16 @@ Task<Errno> VfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_na
 // A program may rename its new version into place before it closes it. A crash must then leave one
 // of the two versions, and not an empty file.
 Task<Errno> VfsImpl::PublishNamed(InodeRef dir, Bytes name) {
-  const bool is_draft = policy_.announces_writers &&
-                        files_->IsDraft(kernel_.names().InodeAt({dir.ino, name}));
-  if (!is_draft && !files_->HasDirtyBytes()) {
+  const bool is_held = policy_.announces_writers &&
+                        files_->HoldOf(kernel_.names().InodeAt({dir.ino, name})).has_value();
+  if (!is_held && !files_->HasDirtyBytes()) {
     co_return Errno();
   }
   const auto node = co_await namespace_.Lookup(dir, std::move(name));
-  if (!node.ok() || (!is_draft && files_->DirtyBytes(node->ref.ino) == 0)) {
+  if (!node.ok() || (!is_held && files_->DirtyBytes(node->ref.ino) == 0)) {
     co_return Errno();  // the rename reports a failed lookup
   }
-  const Errno published = co_await files_->FinishDraft(node->ref, /*handle=*/0);
+  const Errno published = co_await files_->EndHold(node->ref, /*handle=*/0);
   co_return published == Errno(ESTALE) ? Errno() : published;  // its writer hears of that
 }
 

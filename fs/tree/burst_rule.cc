@@ -119,13 +119,6 @@ bool BurstRule::Is(Ino ino, State state) const {
 }
 
 bool BurstRule::AdmitCommit(const CommitItems& commit, Workspace* tree) {
-  // The other machines go on showing what a draft replaces, so they must get that first.
-  const auto hides_earlier_change = [this](const writers::Writer& writer) {
-    return writer.stage == writers::Stage::kDraft && inodes_.contains(writer.file.ino);
-  };
-  if (std::ranges::any_of(commit.writers, hides_earlier_change)) {
-    return false;
-  }
   // A pin passes to the inode that takes its name, so the other machines must see it there.
   const auto moves_successor = [this](const EntryWrite& write) {
     return write.entry.has_value() && successors_.contains(write.entry->ino());

@@ -1,35 +1,6 @@
 #include "fs/tree/drafts.h"
 
 namespace kvfs::fs::derive {
-namespace {
-
-const pb::Fact* ShownContent(Node* file, RecordDraft* record) {
-  const std::optional<Subject>& shown = record->deriver().ViewOf(file).self;
-  return shown.has_value() ? FindValue(file->facts.own, pb::Fact::CONTENT, ToProto(shown->stamp))
-                           : nullptr;
-}
-
-bool IsOwnDraft(const InodeFacts& file, const pb::Fact* content) {
-  return content != nullptr && file.viewer != 0 && DraftWriterOf(file, *content) == file.viewer;
-}
-
-}  // namespace
-
-bool WritesDraft(Node* file, std::optional<writers::Stage> stage, RecordDraft* record) {
-  return stage.has_value() ? stage == writers::Stage::kDraft
-                           : IsOwnDraft(file->facts, ShownContent(file, record));
-}
-
-bool KeepAsFormer(Node* file, RecordDraft* record) {
-  const pb::Fact* const shown = ShownContent(file, record);
-  if (shown == nullptr || IsOwnDraft(file->facts, shown)) {
-    return false;
-  }
-  pb::Fact former = AnnotationOn(pb::Fact::FORMER, *shown);
-  former.set_writer(file->facts.viewer);
-  record->Replace(file, std::move(former), {});  // another machine may have a draft too
-  return true;
-}
 
 void FinishDraft(Node* file, uint64_t writer, RecordDraft* record) {
   std::vector<pb::Fact> formers;

@@ -7,6 +7,7 @@
 #include "fs/model/keys.h"
 #include "fs/model/lineage.h"
 #include "fs/model/names.h"
+#include "fs/model/writers.h"
 #include "fs/tree/arrival_times.h"
 #include "fs/tree/burst_rule.h"
 #include "fs/tree/file_chunks.h"
@@ -86,6 +87,29 @@ Result<client::Translation> FilesystemRules::Translate(const std::vector<client:
 
 std::unique_ptr<client::BurstRule> FilesystemRules::NewBurstRule() const {
   return std::make_unique<derive::BurstRule>();
+}
+
+client::Hold FilesystemRules::HoldOf(const client::ChunkRef& file) const {
+  const Bytes pk = keys::DirectoryPk(file.home);
+  return {.file = file,
+          .items = {{pk, keys::Inode(file.ino)},
+                    {pk, keys::Inline(file.ino)},
+                    {pk, keys::XattrPrefix(file.ino)},
+                    {writers::Pk(), writers::Prefix(file.ino)}},
+          .guards = {{pk, keys::Alive()}, {pk, Bytes(1, static_cast<char>(keys::Tag::kHeir))}}};
+}
+
+bool FilesystemRules::IsNoticeable(ByteView ck, ByteView before, ByteView after) const {
+  const auto essence = [ck](ByteView value) {
+    Result<pb::Inode> record = DecodeInode(value);
+    if (!keys::ParseInode(ck).has_value() || !record.ok()) {
+      return Bytes(value);
+    }
+    record->clear_atime();
+    record->clear_gc_gen();
+    return record->SerializeAsString();
+  };
+  return essence(before) != essence(after);
 }
 
 Result<client::TreeEffects> FilesystemRules::Apply(ByteView facts, const client::RecordId& record,

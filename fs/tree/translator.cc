@@ -24,10 +24,8 @@ struct Operation {
   const InodeWrites* writes = nullptr;  // may be null
   std::vector<Edge> leaving;
   std::vector<Edge> arriving;
-  std::optional<pb::Inode> before;      // as it was shown
-  std::optional<writers::Stage> stage;  // if this machine's writer enters another
-  bool is_draft = false;                // the content that it writes
-  bool is_for_group = false;            // it only gives the content another time
+  std::optional<pb::Inode> before;  // as it was shown
+  bool is_for_group = false;        // it only gives the content another time
 
   const pb::Inode* after() const {
     return writes != nullptr && writes->record.has_value() ? &*writes->record : nullptr;
@@ -102,9 +100,7 @@ class Translator {
       }
     }
     for (const writers::Writer& writer : commit_.writers) {
-      if (writer.stage != writers::Stage::kDraft) {
-        FinishDraft(workspace_->Get(writer.file), writer.node, draft_);
-      }
+      FinishDraft(workspace_->Get(writer.file), writer.node, draft_);
     }
     for (const auto& [ck, note] : commit_.notes) {
       if (!note.empty() || workspace_->Item(NoteItem(ck)).has_value()) {
@@ -142,13 +138,6 @@ class Translator {
     for (const auto& [ino, writes] : commit_.inodes) {
       operations_[ino].ref = writes.ref;
       operations_[ino].writes = &writes;
-    }
-    for (const writers::Writer& writer : commit_.writers) {
-      const auto operation = operations_.find(writer.file.ino);
-      if (operation != operations_.end() &&
-          writer.node == workspace_->Get(writer.file)->facts.viewer) {
-        operation->second.stage = writer.stage;
-      }
     }
     for (const auto& [ino, operation] : operations_) {
       if (operation.ref.ino != operation.ref.home) {
@@ -296,9 +285,6 @@ class Translator {
       }
     }
     if (after != nullptr) {
-      operation->is_draft = operation->writes->content.has_value() &&
-                            operation->before.has_value() &&
-                            WritesDraft(file, operation->stage, draft_);
       WriteContent(file, operation);
       WriteAttributes(file, *operation);
     }
@@ -324,7 +310,7 @@ class Translator {
             (after != nullptr && after->owner_set_at() != operation.before->owner_set_at()));
   }
 
-  void PutContent(Node* file, const pb::Inode& record, Bytes bytes, bool is_draft = false) {
+  void PutContent(Node* file, const pb::Inode& record, Bytes bytes) {
     pb::Fact content = Register(pb::Fact::CONTENT);
     *content.mutable_record() = ContentPart(record);
     content.set_value(std::move(bytes));
@@ -334,12 +320,6 @@ class Translator {
     std::vector<VersionStamp> replaced = view.absorbed;
     if (view.self.has_value() && view.self->stamp != VersionStamp()) {
       replaced.push_back(view.self->stamp);
-    }
-    if (is_draft) {
-      content.set_writer(file->facts.viewer);
-      if (KeepAsFormer(file, draft_)) {
-        replaced.pop_back();
-      }
     }
     // A value of this record keeps its name when it is written again, and so its annotations.
     if (const pb::Fact* own = FindValue(file->facts.own, pb::Fact::CONTENT, draft_->stamp())) {
@@ -360,8 +340,7 @@ class Translator {
       const Bytes mark = ContentMark(after);
       const Bytes value = item.value_or(mark + shown.bytes);
       PutContent(file, after,
-                 HasInlineBytes(after) ? value.substr(std::min(mark.size(), value.size())) : "",
-                 operation->is_draft);
+                 HasInlineBytes(after) ? value.substr(std::min(mark.size(), value.size())) : "");
       intent_.written.insert(operation->ref.ino);
       // A write to a deleted file that is still open must not compete with work on another machine.
       if (after.nlink() == 0 && operation->before.has_value()) {
@@ -400,12 +379,7 @@ class Translator {
 
   void WriteAttributes(Node* file, const Operation& operation) {
     pb::Inode record = *operation.after();
-    pb::Inode unchanged = operation.before.value_or(pb::Inode());
-    if (operation.is_draft) {  // the former content keeps its times
-      *unchanged.mutable_mtime() = record.mtime();
-      *unchanged.mutable_ctime() = record.ctime();
-    }
-    if (operation.before.has_value() && HaveSameAttributes(unchanged, record)) {
+    if (operation.before.has_value() && HaveSameAttributes(*operation.before, record)) {
       return;
     }
     // What the record said only because of its seat does not become a fact.

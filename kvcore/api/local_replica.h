@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <vector>
 
 #include "kvcore/api/content_cache.h"
@@ -33,6 +34,12 @@ class LocalReplica {
   // Precedes the deletion of a file. If the rest of it does not fit on this machine's disk, takes
   // those commits without their content; else they would count as edits that outlive the deletion.
   virtual Task<void> SkipRestOf(uint64_t ino) = 0;
+
+  // Keeps the changes of a file on this machine until EndHold(). A commit that changes more than
+  // the file, another machine's change of it and a restart end the hold too. With `entry`, the file
+  // is about to be created under that name.
+  virtual Task<Status> BeginHold(ChunkRef file, std::optional<ItemKey> entry) = 0;
+  virtual void EndHold(uint64_t ino) = 0;
 
   // As Client::DueWork, but without the jobs that are set aside, and with WorkItem::visits.
   virtual Task<Result<std::vector<WorkItem>>> RunnableJobs(int64_t now_millis, uint32_t limit) = 0;

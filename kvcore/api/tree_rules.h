@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "kvcore/api/hold.h"
 #include "kvcore/api/types.h"
 #include "kvcore/model/tree_history.h"
 
@@ -115,6 +116,10 @@ class TreeRules {
   virtual Result<Translation> Translate(const std::vector<Txn>& txns, const RecordId& record,
                                         TreeReader* tree) const = 0;
   virtual std::unique_ptr<BurstRule> NewBurstRule() const = 0;
+  // Returns the hold of a file, without its entry.
+  virtual Hold HoldOf(const ChunkRef& file) const = 0;
+  // Whether the two values of an item differ in more than what reading a file or a sweep changes.
+  virtual bool IsNoticeable(ByteView ck, ByteView before, ByteView after) const = 0;
 
   // Returns the effects of another machine's record, which must follow all records that its author
   // had. Fails with kCorruption if the facts are malformed.

@@ -98,6 +98,10 @@ uint64_t JournalReplica::isolation() const {
 Task<Result<std::vector<uint64_t>>> JournalReplica::HoldersOf(client::ItemKey key) {
   const Status sealed = co_await shared_.journal->Seal();
   KVFS_CO_RETURN_IF_ERROR(sealed);
+  if (const auto lock = shared_.journal->LockTree();
+      shared_.journal->burst()->held().items().Find(key.pk, key.ck) != nullptr) {
+    co_return std::vector<uint64_t>(1, shared_.self());
+  }
   KVFS_CO_ASSIGN_OR_RETURN(const std::optional<client::Item> item,
                            shared_.journal->tree()->Get(key.pk, key.ck));
   const Journal::Extent extent = shared_.journal->extent();

@@ -24,6 +24,11 @@ class JournalReplica final : public client::LocalReplica {
   Task<bool> AwaitIncoming(int64_t timeout_micros) override;
   Task<void> SkipRestOf(uint64_t ino) override { return replicator_->stream()->SkipRestOf(ino); }
 
+  Task<Status> BeginHold(client::ChunkRef file, std::optional<client::ItemKey> entry) override {
+    return shared_.journal->BeginHold(file, std::move(entry));
+  }
+  void EndHold(uint64_t ino) override { replicator_->EndHold(ino); }
+
   Task<Result<std::vector<client::WorkItem>>> RunnableJobs(int64_t now_millis,
                                                            uint32_t limit) override;
   bool SetAside(const client::WorkItem& job) override {

@@ -65,6 +65,7 @@ Task<Result<std::unique_ptr<LocalFirstClient>>> LocalFirstClient::Open(
 Task<void> LocalFirstClient::Close() {
   constexpr int64_t kLingerMicros = 2'000'000;
   replicator_->SetListener(0, {});
+  shared_.journal->EndHolds();
   // If it fails, the next start finds the commits, and reports what is wrong.
   (void)(co_await replicator_->Flush()).ok();
   // Peers fetch the last records within a round trip, but only while this node runs.
@@ -92,6 +93,7 @@ bool LocalFirstClient::IsAtHand(ByteView pk) const {
 Task<Result<LocalFirstClient::Server>> LocalFirstClient::FindServer() {
   client::TreeClient* const server = trunk_->server();
   if (!has_tree()) {
+    shared_.journal->EndHolds();  // the other member must show all that this mount has written
     const Status sealed = co_await shared_.journal->Seal();
     KVFS_CO_RETURN_IF_ERROR(sealed);
     env::Wake(shared_.jobs);

@@ -139,6 +139,8 @@ class Replicator {
   Task<Status> Sync() { return syncer_.SyncNow(); }
   // Seals and syncs, so that the peers can fetch all commits so far.
   Task<Status> Flush();
+  // As in LocalReplica.
+  void EndHold(uint64_t ino);
   // On a thin member, asks the reachable members in the background which records they have.
   void AskForNews();
   // Waits while stashed records are being applied. Returns whether it had to.

@@ -29,6 +29,13 @@ Task<replication::CommitResult> Replicator::Append(const replication::Commit* co
   co_return result;
 }
 
+void Replicator::EndHold(uint64_t ino) {
+  journal_.EndHold(ino);
+  if (journal_.has_unsealed() && !shared_.is_closing()) {
+    sealer_.SealSoon();
+  }
+}
+
 Task<Status> Replicator::Flush() {
   const Status sealed = co_await journal_.Seal();
   KVFS_CO_RETURN_IF_ERROR(sealed);

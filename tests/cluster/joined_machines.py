@@ -120,6 +120,17 @@ class JoinedMachines:
         harness.run(["umount", "--lazy", self.path(machine)], check=False)
         return closed
 
+    def kill_in_hold(self, machine: int, name: str) -> bytes:
+        """Kills the daemon while a new file is open. Returns the bytes that it has committed."""
+        content = os.urandom(300_000)
+        with contextlib.suppress(OSError), self.path(machine, name).open("wb", buffering=0) as file:
+            file.write(content)
+            os.close(os.dup(file.fileno()))
+            time.sleep(0.3)  # for the seal
+            harness.wait_for("the daemon to end", lambda: not harness.kill_all(str(self.data(machine))))
+        harness.run(["umount", "--lazy", self.path(machine)], check=False)
+        return content
+
     def conflicts(self, machine: int, directory: str = "") -> list[dict]:
         return json.loads(self.shell(machine, directory, "kvfs-admin conflicts list . --json"))["conflicts"]
 

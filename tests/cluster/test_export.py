@@ -70,6 +70,13 @@ class Joined(unittest.TestCase):
         self.assertEqual(offline("export", machines.data(2), self.out)["problems"], [])
         self.assertEqual({name: (self.out / name).read_bytes() for name in closed}, closed)
 
+    def test_file_that_was_held(self):
+        machines = self.start(2)
+        content = machines.kill_in_hold(2, "held")
+        self.assertEqual(offline("export", machines.data(2), self.out)["problems"], [])
+        self.assertTrue((self.out / "held").read_bytes() == content)
+        self.assertEqual(offline("fsck", machines.data(2))["problems"], [])
+
     def test_shared_file_that_a_local_one_hides(self):
         machines = self.start(2)
         machines.separate()

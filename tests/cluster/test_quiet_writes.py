@@ -65,7 +65,7 @@ class OtherMachine(unittest.TestCase):
 
     def test_short_pause_shows_no_half_file(self):
         old, half = os.urandom(600_000), os.urandom(200_000)
-        before = {"new": b"", "overwritten": old, "patched": old}
+        before = {"new": None, "overwritten": old, "patched": old}
         for name in ("overwritten", "patched"):
             self.machines.path(1, name).write_bytes(old)
         self.machines.converge()
@@ -73,12 +73,12 @@ class OtherMachine(unittest.TestCase):
         with contextlib.ExitStack() as stack:
             files = [stack.enter_context(self.machines.path(1, name).open(mode, buffering=0))
                      for name, mode in zip(before, ("wb", "wb", "r+b"))]
-            self.assert_arrives("new", b"")
             for _ in range(3):
                 for file in files:
                     file.write(half)
                 time.sleep(0.6)
-                shown = {name: self.machines.path(2, name).read_bytes() for name in before}
+                paths = {name: self.machines.path(2, name) for name in before}
+                shown = {name: path.read_bytes() if path.exists() else None for name, path in paths.items()}
                 self.assertTrue(shown == before or time.monotonic() - began > AGE_SECONDS)
         for name in before:
             self.assert_arrives(name, 3 * half)

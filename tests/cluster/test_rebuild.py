@@ -205,6 +205,23 @@ class Rebuild(unittest.TestCase):
         kept = {name: content for name, content in closed.items() if name not in lost}
         self.assertEqual({name: self.machines.path(1, name).read_bytes() for name in kept}, kept)
 
+    def test_held_file_is_kept(self):
+        self.start(2)
+        marker = self.marker("large")
+        self.machines.separate()
+        content = self.machines.kill_in_hold(2, "held")
+        self.flip("*.blob", marker)
+        self.assertNotRegex(self.rebuild(), "could not keep|lost:|may lack")
+        self.assertTrue(self.machines.path(1, "held").read_bytes() == content)
+
+    def test_held_file_without_its_tree_is_named(self):
+        self.start(2)
+        self.machines.separate()
+        self.machines.kill_in_hold(2, "held")
+        for manifest in self.data.glob("MANIFEST-*"):
+            manifest.write_bytes(bytes(manifest.stat().st_size))
+        self.assertIn("lost: held\n", self.rebuild())
+
     def test_append_that_is_damaged_in_the_log_is_named(self):
         self.start(2)
         expected = self.tree(2)

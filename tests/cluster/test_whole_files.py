@@ -64,6 +64,29 @@ class TwoMachines(unittest.TestCase):
         self.machines.converge()
         self.assert_arrives(new)
 
+    def test_new_file_has_no_name_until_it_is_whole_and_a_note_overtakes_it(self):
+        self.machines.network.limit_rate(1, "8mbit")
+        began = time.monotonic()
+        with self.here.open("wb", buffering=0) as file:
+            file.write(os.urandom(40 << 20))
+            self.machines.path(1, "note").write_bytes(b"note")
+            eventually(lambda: self.assertEqual(self.machines.path(2, "note").read_bytes(), b"note"))
+            self.assertTrue(not self.there.exists() or time.monotonic() - began > 4)  # a pause
+            self.assertLess(time.monotonic() - began, 30)  # the file would need 40 s
+        self.machines.network.limit_rate(1, "1gbit")
+        harness.wait_for("the file", self.there.exists)
+        self.assertTrue(self.there.read_bytes() == self.here.read_bytes())
+
+    def test_closed_files_keep_their_order(self):
+        self.machines.shell(1, "", "mkdir d")
+        script = "for i in $(seq 60); do head -c 200000 /dev/urandom > $i; touch $i.done; done"
+        writer = threading.Thread(target=self.machines.shell, args=(1, "d", script))
+        writer.start()
+        self.addCleanup(writer.join)
+        for number in range(1, 61):
+            harness.wait_for("the mark", self.machines.path(2, f"d/{number}.done").exists)
+            self.assertEqual(len(self.machines.path(2, f"d/{number}").read_bytes()), 200_000)
+
     def test_sync_and_a_pause_show_a_file_that_stays_open(self):
         self.here.write_bytes(b"old")
         self.assert_arrives(b"old")

@@ -4,7 +4,6 @@
 
 #include "fs/model/inode_store.h"
 #include "fs/model/keys.h"
-#include "fs/model/writers.h"
 #include "kvcore/journal/log/keys.h"
 #include "tests/derive/apart.h"
 
@@ -210,14 +209,6 @@ TEST_F(Bursts, RuleForgetsOnlyOrphans) {
   late()->Unlink("/g");
   late().Seal();
   EXPECT_TRUE(Admits({forgetting}));
-}
-
-TEST_F(Bursts, RuleRefusesADraftThatWouldHideAChange) {
-  const client::Txn draft =
-      TxnOf(writers::Pk(),
-            writers::WriteOf({.file = FileG(), .node = 1, .stage = writers::Stage::kDraft}));
-  EXPECT_TRUE(Admits({draft}));
-  EXPECT_FALSE(Admits({Edited([](pb::Inode*) {}), draft}));
 }
 
 TEST_F(Bursts, RuleRefusesTimesThatAreNotTheLatest) {

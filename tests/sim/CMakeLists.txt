@@ -9,6 +9,8 @@ kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc simulation_test
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 set_source_files_properties(${local_first_tests} PROPERTIES UNITY_GROUP local_first)
 set_source_files_properties(local_first/derived_test.cc PROPERTIES UNITY_GROUP derived)
+set_source_files_properties(local_first/hold_model_test.cc local_first/holds_test.cc
+  local_first/new_files_test.cc PROPERTIES UNITY_GROUP holds)
 file(GLOB vault_tests CONFIGURE_DEPENDS local_first/vault*_test.cc)
 set_source_files_properties(${vault_tests} PROPERTIES UNITY_GROUP vault)
 # With KVFS_LONG=1 one test simulates a year, which takes 7 minutes on an idle machine.

@@ -36,6 +36,7 @@ Result<bool> HoldsUserData(replication::LocalStore* store) {
   for (; all->Valid(); all->Next()) {
     KVFS_ASSIGN_OR_RETURN(auto key, replication::ParseKey(all->key(), false));
     if (all->key().starts_with(journal::TablePrefix(journal::Table::kPending)) ||
+        all->key().starts_with(journal::TablePrefix(journal::Table::kHeldFile)) ||
         all->key().starts_with(journal::TablePrefix(journal::Table::kUnsealed))) {
       return true;
     }

@@ -20,6 +20,27 @@ bool IsVersion(const StoredEntry& one) {
          !(one.entry.has_directory() && one.entry.cause() == Entry::DELETED);
 }
 
+// A moment lacks a held file, so a rewind that replaces it could not be undone.
+Task<Errno> EndHoldsUnder(const Parts* parts, Bytes path) {
+  const std::vector<Bytes> top = SplitPath(path);
+  for (const InodeRef ref : parts->files->Remembered()) {
+    if (!parts->files->HoldOf(ref.ino).has_value()) {
+      continue;
+    }
+    const FsResult<LoadedInode> file = co_await LoadInode(parts->client, ref);
+    bool may_be_under = true;
+    if (file.ok() && file->record.nlink() == 1) {
+      KVFS_CO_ASSIGN_OR_RETURN(const std::string own, co_await PathOfFile(parts->client, &*file));
+      may_be_under = std::ranges::starts_with(SplitPath(own), top);
+    }
+    if (may_be_under) {
+      const Errno ended = co_await parts->files->EndHold(ref, /*handle=*/0);
+      KVFS_CO_RETURN_IF_ERROR(ended);
+    }
+  }
+  co_return Errno();
+}
+
 }  // namespace
 
 void History::Report(Errno outcome) const {
@@ -406,6 +427,10 @@ Task<Errno> History::BeginRewind(bool is_dry_run, Rewound* outcome) {
 }
 
 Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
+  if (!request->is_dry_run && !request->to.has_value()) {
+    const Errno ended = co_await EndHoldsUnder(&parts_, request->path);
+    KVFS_CO_RETURN_IF_ERROR(ended);
+  }
   const Errno begun = co_await BeginRewind(request->is_dry_run, outcome);
   KVFS_CO_RETURN_IF_ERROR(begun);
   KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(request, !request->is_dry_run));

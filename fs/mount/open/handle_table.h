@@ -25,8 +25,8 @@ struct OpenFile {
   FileHandle file = 0;  // of the FileManager
   int flags = 0;        // of open(2)
   uint32_t opener = 0;  // its thread
-  // It was opened for writing during a draft, and without O_TRUNC.
-  bool found_draft = false;
+  // It was opened for writing during a hold, and without O_TRUNC.
+  bool found_hold = false;
 
   bool is_for_writing() const { return (flags & O_ACCMODE) != O_RDONLY; }
 

@@ -147,7 +147,10 @@ Task<Result<uint64_t>> Evictor::EvictBatch(std::vector<CacheEntry> entries, Held
     KVFS_CO_ASSIGN_OR_RETURN(const auto now, parts_.index->Find(entry.id, entry.ref));
     const File file = entry.file();
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_pinned, co_await parts_.is_pinned(file));
-    if (!now.has_value() || now->record != entry.record || is_pinned ||
+    // No record has the chunks of a held file for good, so a sweep may take the confirmed copy.
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_unreleased,
+                             shared_.journal->burst()->Puts(entry.id, entry.ref));
+    if (!now.has_value() || now->record != entry.record || is_pinned || is_unreleased ||
         (held == Held::kStay && parts_.uses->IsHeld(entry.id))) {
       continue;
     }

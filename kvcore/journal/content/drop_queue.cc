@@ -197,8 +197,10 @@ Task<Status> DropQueue::DropLocked(Bytes key, Dot record) {
     shared_.journal->NoteDrops();
     co_return store->Apply(std::move(writes), {}).status();
   }
-  if (shared_.journal->burst()->references().Puts(IdOf(drop.reference()),
-                                                  RefOf(drop.reference()))) {
+  KVFS_CO_ASSIGN_OR_RETURN(
+      const bool is_put_again,
+      shared_.journal->burst()->Puts(IdOf(drop.reference()), RefOf(drop.reference())));
+  if (is_put_again) {
     co_return Status::Ok();  // the tree does not name it yet, and the seal cancels the drop
   }
   KVFS_CO_ASSIGN_OR_RETURN(const ReferenceKeeper::Need need, keeper_->NeedOf(drop));

@@ -30,6 +30,22 @@ Dot RecordOfItem(Dot item) {
 }
 
 Status Burst::Load(replication::LocalStore* store) {
+  KVFS_RETURN_IF_ERROR(held_.Load());
+  return LoadCommits(store);
+}
+
+Status Burst::LoadAsOne(replication::LocalStore* store) {
+  HeldFiles held(tree_);
+  KVFS_RETURN_IF_ERROR(held.Load());
+  pb::Record references;
+  KVFS_RETURN_IF_ERROR(held.AddReferences(&references));
+  references_.Add(references);
+  items_ = held.items();
+  time_ = LatestTimeOf(items_);
+  return LoadCommits(store);
+}
+
+Status Burst::LoadCommits(replication::LocalStore* store) {
   assert(empty());
   const Bytes table = TablePrefix(Table::kUnsealed);
   const auto rows = store->Scan(table, replication::PrefixEnd(table));
@@ -39,6 +55,7 @@ Status Burst::Load(replication::LocalStore* store) {
       return Status::Corruption("the latest changes in the journal have a gap");
     }
     Add(std::move(commit));
+    is_loaded_ = true;
   }
   return rows->status();
 }
@@ -46,61 +63,29 @@ Status Burst::Load(replication::LocalStore* store) {
 // ---- Reading ----
 
 std::vector<Bytes> Burst::PartitionKeys() const {
-  return std::ranges::to<std::vector>(items_ | std::views::keys);
+  auto keys = std::ranges::to<std::vector>(items_.changes() | std::views::keys);
+  keys.append_range(held_.items().changes() | std::views::keys);
+  return keys;
 }
 
-const Burst::Change* Burst::Find(ByteView pk, ByteView ck) const {
-  const auto key = items_.find(pk);
-  if (key == items_.end()) {
-    return nullptr;
+bool Burst::HasChangesOf(const client::Hold& hold) const {
+  return held_.files().Contains(hold.file.ino) || items_.HasItemsOf(hold);
+}
+
+Result<bool> Burst::Puts(const replication::ChunkId& id, const replication::ChunkRef& ref) const {
+  if (references_.Puts(id, ref)) {
+    return true;
   }
-  const auto change = key->second.find(ck);
-  return change != key->second.end() ? &change->second : nullptr;
-}
-
-client::Item Burst::ItemOf(ByteView ck, const Change& change) const {
-  client::Item item{.ck = Bytes(ck),
-                    .version = {.high = change.dot.epoch, .low = change.dot.counter},
-                    .siblings = {}};
-  item.siblings.push_back({change.dot, time_, /*tombstone=*/false, change.value.value_or(Bytes())});
-  return item;
+  return held_.Puts(id, ref);
 }
 
 Result<std::optional<client::Item>> Burst::Get(ByteView pk, ByteView ck) const {
-  const Change* const change = Find(pk, ck);
-  if (change == nullptr) {
-    return tree_->Get(pk, ck);
-  }
-  return change->value.has_value() ? std::optional(ItemOf(ck, *change)) : std::nullopt;
+  return items_.Get(held_, pk, ck);
 }
 
 Result<client::ScanPage> Burst::Scan(ByteView pk, ByteView begin, ByteView end,
                                      uint32_t limit) const {
-  const auto key = items_.find(pk);
-  if (key == items_.end() || (!end.empty() && end <= begin)) {
-    return tree_->Scan(pk, begin, end, limit);
-  }
-  const Changes& all = key->second;
-  const std::ranges::subrange changes(all.lower_bound(begin),
-                                      end.empty() ? all.end() : all.lower_bound(end));
-  // The tree must fill the page also if the burst has erased its first items.
-  const uint64_t erased =
-      std::ranges::count_if(changes, [](const auto& one) { return !one.second.value.has_value(); });
-  const auto needed = static_cast<uint32_t>(std::min<uint64_t>(limit + erased, UINT32_MAX));
-  KVFS_ASSIGN_OR_RETURN(client::ScanPage page, tree_->Scan(pk, begin, end, needed));
-  std::erase_if(page.items, [&all](const client::Item& item) { return all.contains(item.ck); });
-  const auto stored = std::ssize(page.items);
-  for (const auto& [ck, change] : changes) {
-    if (change.value.has_value() && page.items.size() - stored <= limit) {
-      page.items.push_back(ItemOf(ck, change));
-    }
-  }
-  std::ranges::inplace_merge(page.items, page.items.begin() + stored, {}, &client::Item::ck);
-  if (page.items.size() > limit) {
-    page.items.resize(limit);
-    page.more = true;
-  }
-  return page;
+  return items_.Scan(held_, pk, begin, end, limit);
 }
 
 // ---- Adding commits ----
@@ -109,7 +94,7 @@ Result<bool> Burst::Admit(const std::vector<client::Txn>& txns) {
   if (empty()) {  // the tree may have changed since the last call
     rule_ = tree_->rules()->NewBurstRule();
   }
-  if (rule_ == nullptr || commits_ >= kMaxCommits || bytes_ >= kMaxBytes) {
+  if (rule_ == nullptr || !HasRoom()) {
     return false;
   }
   const Result<bool> is_admitted = tree_->Ask(rule_.get(), txns);
@@ -117,6 +102,20 @@ Result<bool> Burst::Admit(const std::vector<client::Txn>& txns) {
     rule_.reset();
   }
   return is_admitted;
+}
+
+Result<bool> Burst::AdmitHeld(const std::vector<client::Txn>& txns) {
+  if (!HasRoom()) {
+    return false;
+  }
+  // The hold may end before the seal, so the rule must hear of a file that the tree shows as it
+  // was before the burst. After a refusal it lets no other file join.
+  if (!held_.files().SoleOwnerOf(txns).has_value()) {
+    KVFS_RETURN_IF_ERROR(Admit(txns).status());
+  } else if (empty()) {
+    rule_ = tree_->rules()->NewBurstRule();
+  }
+  return true;
 }
 
 replication::StoreWrite Burst::PlanCommit(const std::vector<client::Txn>& txns,
@@ -149,12 +148,13 @@ client::VersionId Burst::Add(pb::Record commit) {
   bytes_ += commit.bytes() + kBytesPerEntry * (commit.puts().size() + commit.drops().size());
   for (pb::KeyChange& key : *commit.mutable_keys()) {
     for (pb::ItemChange& item : *key.mutable_items()) {
-      ChangesByKey& changes = item.ck().starts_with(replication::kPkWorkCk) ? jobs_ : items_;
-      Change& change = changes[key.pk()][std::move(*item.mutable_ck())];
+      ItemOverlay& changes = item.ck().starts_with(replication::kPkWorkCk) ? jobs_ : items_;
+      ItemOverlay::Change& change = changes.At(key.pk(), std::move(*item.mutable_ck()));
       bytes_ -= change.value.has_value() ? change.value->size() : 0;
       bytes_ += item.value().size() + (change.dot == Dot() ? kBytesPerEntry : 0);
       change.value = item.erase() ? std::nullopt : std::optional(std::move(*item.mutable_value()));
       change.dot = dot;
+      change.time = time_;
     }
   }
   references_.Add(commit);
@@ -163,18 +163,29 @@ client::VersionId Burst::Add(pb::Record commit) {
 
 // ---- Sealing ----
 
-Result<std::vector<client::Txn>> Burst::ToTxns() const {
-  using Kind = client::Write::Kind;
-  std::map<Bytes, client::Txn> txns;
-  for (const auto& [pk, changes] : items_) {
-    std::vector<client::Write>& writes = txns[pk].writes;
-    for (const auto& [ck, change] : changes) {
-      writes.push_back({.kind = change.value.has_value() ? Kind::kPut : Kind::kErase,
-                        .ck = ck,
-                        .value = change.value.value_or(Bytes())});
+ItemOverlay Burst::LeaveOut(const std::vector<client::Hold>& holds,
+                            std::vector<HeldFiles::Part>* parts) const {
+  ItemOverlay rest = items_;
+  for (const client::Hold& hold : holds) {
+    if (!items_.HasItemsOf(hold)) {
+      continue;
+    }
+    const HeldFiles::Part& part = parts->emplace_back(hold, items_.Select(hold));
+    rest.Remove(part.items);
+    // The burst may have taken the name from another file, which must not keep it.
+    if (hold.entry.has_value() && part.items.Find(hold.entry->pk, hold.entry->ck) != nullptr) {
+      rest.At(hold.entry->pk, hold.entry->ck) = {};
     }
   }
-  for (const auto& [pk, changes] : jobs_) {
+  return rest;
+}
+
+Result<std::vector<client::Txn>> Burst::WithJobs(std::vector<client::Txn> items) const {
+  std::map<Bytes, client::Txn> txns;
+  for (client::Txn& txn : items) {
+    txns[txn.pk].writes = std::move(txn.writes);
+  }
+  for (const auto& [pk, changes] : jobs_.changes()) {
     for (const auto& [ck, change] : changes) {
       KVFS_ASSIGN_OR_RETURN(client::WorkKey job, replication::DecodePkWorkCk(ck));
       if (change.value.has_value()) {
@@ -191,16 +202,16 @@ Result<std::vector<client::Txn>> Burst::ToTxns() const {
   return sorted;
 }
 
-Result<Burst::Seal> Burst::PlanSeal(pb::Record* record) const {
+Result<Burst::Seal> Burst::PlanSeal(pb::Record* record,
+                                    const std::vector<client::Hold>& holds) const {
   Seal seal;
-  KVFS_ASSIGN_OR_RETURN(seal.commit.txns, ToTxns());
+  std::vector<client::Txn> txns =
+      holds.empty() ? TransactionsOf(items_) : TransactionsOf(LeaveOut(holds, &seal.held));
+  KVFS_ASSIGN_OR_RETURN(seal.commit.txns, WithJobs(std::move(txns)));
   record->set_time(time_);  // after a crash, that of the seal would outrank later changes
   const Dot own = DotOf(*record);
-  const DotOfItem keep_versions = [&](ByteView pk, ByteView ck, ByteView value) {
-    const Change* const shown = own == dot_ ? Find(pk, ck) : nullptr;
-    return shown != nullptr && shown->value == value ? shown->dot : own;
-  };
-  KVFS_ASSIGN_OR_RETURN(seal.plan, tree_->PlanWrites(seal.commit.txns, record, keep_versions));
+  KVFS_ASSIGN_OR_RETURN(seal.plan,
+                        tree_->PlanWrites(seal.commit.txns, record, VersionsOf(items_, *record)));
   for (pb::Reference& unshared : references_.AddTo(record)) {
     pb::PendingDrop drop;  // with the counter 0, so that it waits for no record
     *drop.mutable_reference() = std::move(unshared);
@@ -208,10 +219,20 @@ Result<Burst::Seal> Burst::PlanSeal(pb::Record* record) const {
     seal.queues_drops = true;
     seal.plan.writes.push_back(QueueDrop(std::move(drop), {}));
   }
+  if (!seal.held.empty()) {
+    KVFS_ASSIGN_OR_RETURN(seal.held_puts, held_.PlanKeeping(seal.held, record, &seal.plan));
+  }
   for (size_t i = 0; i < commits_; ++i) {
     seal.plan.writes.push_back(replication::WriteOf(UnsealedKey(i), std::nullopt));
   }
   return seal;
+}
+
+void Burst::Clear(const std::vector<HeldFiles::Part>& held) {
+  Burst next(tree_);
+  next.held_ = std::move(held_);
+  next.held_.Keep(held);
+  *this = std::move(next);
 }
 
 }  // namespace kvfs::journal

@@ -58,6 +58,12 @@ Status CheckEntry(ByteView key, ByteView value) {
       return replication::DecodeCounts(value).status();
     case Table::kPending:
       return DecodePending(value).status();
+    case Table::kHeldDrop:
+    case Table::kHeldPut:
+      return pb::Reference().ParseFromString(Bytes(value))
+                 ? Status::Ok()
+                 : Status::Corruption("malformed reference of a held file in the journal");
+    case Table::kHeldFile:
     case Table::kRescued:
     case Table::kUnfinished:
     case Table::kUnsealed:

@@ -4,6 +4,7 @@
 #include <cassert>
 
 #include "kvcore/journal/log/keys.h"
+#include "kvcore/journal/log/preconditions.h"
 #include "kvcore/journal/log/record_cursor.h"
 #include "kvcore/journal/log/record_plan.h"
 #include "kvcore/model/chunk_stage.h"
@@ -133,7 +134,7 @@ Status Journal::Load() {
   has_salvage_ = salvaged->Valid();
   KVFS_RETURN_IF_ERROR(salvaged->status());
   KVFS_RETURN_IF_ERROR(burst_.Load(store_));
-  has_unsealed_ = !burst_.empty();
+  has_unsealed_ = !burst_.empty() || !burst_.held().files().empty();
   KVFS_ASSIGN_OR_RETURN(late_seals_, LoadLateSeals(store_));
   burst_began_micros_ = parts_.clock->MonotonicMicros();
   ShareOldActors(&extent_);
@@ -189,7 +190,7 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
   result.status = co_await store_->Admit(bytes);
   // On a full disk, a deletion must free its space at once. Other clients read only the tree.
   const bool may_wait = result.status.ok() && author.session == 0 && HasWrites(*commit) &&
-                        bytes <= Burst::kMaxBytes / 2 && missing == MissingChunks::kFail;
+                        missing == MissingChunks::kFail;
   if (result.status.code() == Code::kNoSpace && commit->may_use_reserve) {
     result.status = Status::Ok();
   }
@@ -199,7 +200,8 @@ Task<replication::CommitResult> Journal::Append(const replication::Commit* commi
   }
   if (result.status.ok()) {
     const auto write_guard = co_await write_lock_.Lock();
-    const Result<bool> joins_burst = co_await ChoosePath(commit, may_wait);
+    const Result<bool> joins_burst =
+        co_await ChoosePath(commit, may_wait, /*is_small=*/bytes <= Burst::kMaxBytes / 2);
     result.status = joins_burst.status();
     const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
     if (result.status.ok() && missing == MissingChunks::kSkip) {
@@ -221,7 +223,11 @@ Result<TreePlan> Journal::PlanCommit(const replication::Commit& commit, const Au
     return CopyingError();
   }
   record->set_session(author.session);
-  KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanCommit(commit.txns, record, result));
+  // Only this node's mount sees the held files.
+  const Status checked = author.session == 0 ? CheckPreconditions(burst_, commit.txns, result)
+                                             : CheckPreconditions(tree_, commit.txns, result);
+  KVFS_RETURN_IF_ERROR(checked);
+  KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanChecked(commit.txns, record, result));
   KVFS_RETURN_IF_ERROR(tree_.CheckRealm(plan, author.realm));
   uint64_t chunk_bytes = 0;
   KVFS_RETURN_IF_ERROR(AddReferences(commit, record, &chunk_bytes));
@@ -254,6 +260,7 @@ Task<replication::CommitResult> Journal::Draft(const replication::Commit* commit
   assert(dot.epoch != actor_);
   const auto guard = co_await write_lock_.Lock();
   replication::CommitResult result;
+  EndHoldsChangedBy(commit->txns);
   result.status = co_await CompleteTree();
   if (!result.status.ok()) {
     co_return result;
@@ -328,7 +335,8 @@ Status Journal::PlanPuts(const pb::Record& record, std::vector<ChunkChange>* chu
 }
 
 Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks, TreePlan* plan,
-                      const replication::ApplyOptions& options, replication::TreeChange change) {
+                      const replication::ApplyOptions& options, replication::TreeChange change,
+                      const std::function<void()>* finish) {
   Writes writes = std::move(plan->writes);
   const Dot dot = DotOf(record);
   assert(!is_unfinished() && "a record is derived from a whole tree");
@@ -353,7 +361,10 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   const std::unique_lock tree_lock(tree_mutex_);
   KVFS_RETURN_IF_ERROR(parts_.history->Apply(std::move(writes), options, change).status());
 
-  burst_.Clear();  // any record is the seal, or follows it
+  if (finish != nullptr) {
+    (*finish)();
+  }
+  assert(burst_.empty() && "any record is the seal, or follows it");
   NotePlan(*plan);
   NoteDependencies(record);
   drop_count_ += record.drops().empty() ? 0 : 1;
@@ -415,6 +426,8 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   // Otherwise the burst would replace the values of this record, which its commits have not seen.
   const Status completed = co_await CompleteTree();
   KVFS_CO_RETURN_IF_ERROR(completed);
+  const Status released = co_await ReleaseBefore(record);
+  KVFS_CO_RETURN_IF_ERROR(released);
   if (Has(copied_, dot)) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_covered, tree_.CoversPuts(*record));
     missing = is_covered ? MissingChunks::kSkip : missing;

@@ -103,10 +103,12 @@ class Journal {
 
   // The items as this node's mount sees them. Requires the write lock or that of the tree.
   const Burst* burst() const { return &burst_; }
+  // Whether it has commits or held files.
   bool has_unsealed() const { return has_unsealed_; }
-  // Appends the burst as one record. Does not sync. A failure leaves the burst as it was.
+  // Appends the burst as one record, without the held files, and releases the files whose holds
+  // have ended. Does not sync. A failure loses no change.
   Task<Status> Seal();
-  // The same for the holder of the write lock, before it changes the tree.
+  // The same for the holder of the write lock, before it changes the tree. It ends all holds.
   Task<Status> SealLocked();
   // Seals if the burst changes jobs, which only the tree lists.
   Task<Status> SealJobs();
@@ -115,6 +117,18 @@ class Journal {
   // Forgets the late seals that are decided, and unless it `only_discards` appends the records that
   // take back the repeats among them. Returns whether there was any. Does not sync.
   Task<Result<bool>> DecideLateSeals(bool only_discards);
+
+  // ---- Holds ----
+
+  // As in LocalReplica. The next seal releases the file.
+  Task<Status> BeginHold(client::ChunkRef file, std::optional<client::ItemKey> entry);
+  void EndHold(uint64_t ino);
+  void EndHolds();
+  // Returns about how many bytes of the held files no record has yet.
+  uint64_t held_bytes() const { return held_bytes_; }
+  // Appends a record that has only chunks of held files, and returns its dot, or nullopt if none
+  // are left. Does not sync.
+  Task<Result<std::optional<Dot>>> SendAhead(size_t max_chunks);
 
   // ---- The tree ----
 
@@ -198,11 +212,37 @@ class Journal {
                       std::vector<replication::ChunkChange>* chunks,
                       replication::CommitResult* result);
   // Returns whether the commit is to join the burst. Seals that first where the commit needs it.
-  Task<Result<bool>> ChoosePath(const replication::Commit* commit, bool may_wait);
-  Result<bool> JoinsBurst(const replication::Commit& commit);
+  Task<Result<bool>> ChoosePath(const replication::Commit* commit, bool may_wait, bool is_small);
+  Result<bool> JoinsBurst(const replication::Commit& commit, bool is_held);
   Status AddToBurst(const replication::Commit& commit,
                     std::vector<replication::ChunkChange>* chunks,
                     replication::CommitResult* result);
+  // The same as Seal(). It and the rest of this group require the write lock.
+  Task<Status> SealUnheld();
+  Task<Status> SealBurst();
+  // Stores a record of acknowledged commits, whose chunks are here. `puts_again` tells the index of
+  // the cache that their record is this one. `finish` is as in Store().
+  Task<Status> StoreSeal(pb::Record* record, TreePlan* plan, bool puts_again,
+                         const std::function<void()>* finish);
+  template <typename References>
+  uint64_t BytesOfNewChunks(const References& puts) const {
+    uint64_t bytes = 0;
+    for (const pb::Reference& put : puts) {
+      bytes += put.is_new() ? BytesOfChunk(put) : 0;
+    }
+    return bytes;
+  }
+  uint64_t BytesOfChunk(const pb::Reference& put) const;
+  // Whether the transactions change nothing but one held file.
+  bool IsWithinHold(const std::vector<client::Txn>& txns) const;
+  void EndHoldsChangedBy(const std::vector<client::Txn>& txns);
+  // Releases the files that another actor's record changes. The burst must be empty.
+  Task<Status> ReleaseBefore(const pb::Record* record);
+  std::vector<client::Hold> HoldsToKeep() const;
+  // Returns a held file whose hold has ended.
+  std::optional<uint64_t> FirstToRelease() const;
+  Task<Status> ReleaseNext(uint64_t ino);
+
   std::optional<LateSeal> FirstDecidedSeal() const;
   // Erases its row, in one batch with the record that takes it back if it `retracts`.
   Status EndLateSeal(const LateSeal& seal, bool retracts);
@@ -210,7 +250,8 @@ class Journal {
   Status StoreFollowUp(pb::Record record, TreePlan plan, const Bytes& row);
   // The same as FinishRecord(). Requires the write lock.
   Task<Status> FinishLocked();
-  // Gives the tree the effects of all records and commits. Requires the write lock.
+  // Gives the tree the effects of all records and commits, but for the held files. Requires the
+  // write lock.
   Task<Status> CompleteTree();
   // Sets who has written the record.
   void NoteAuthor(const pb::Record& record, replication::TreeChange* change) const;
@@ -238,10 +279,10 @@ class Journal {
   Status PlanPuts(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
                   Writes* writes);
   // Applies the record, its chunks and the plan's writes in one batch. It adds to `change` what the
-  // record says.
+  // record says. `finish` runs before the next reader sees the tree, and may be null.
   Status Store(const pb::Record& record, std::vector<replication::ChunkChange>* chunks,
                TreePlan* plan, const replication::ApplyOptions& options,
-               replication::TreeChange change);
+               replication::TreeChange change, const std::function<void()>* finish = nullptr);
 
   const uint64_t actor_;
   const Parts parts_;
@@ -257,6 +298,9 @@ class Journal {
   Burst burst_{&tree_};
   int64_t burst_began_micros_ = 0;  // guarded by write_lock_
   std::atomic<bool> has_unsealed_{false};
+  mutable std::mutex holds_mutex_;       // guards the next; no other lock is taken under it
+  HoldSet holds_;                        // that last; the burst has the files with changes
+  std::atomic<uint64_t> held_bytes_{0};  // changing it requires write_lock_
   std::atomic<uint64_t> part_count_{0};
   std::atomic<bool> has_salvage_{false};
   std::atomic<uint64_t> content_job_count_{0};

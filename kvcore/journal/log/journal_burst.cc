@@ -10,7 +10,7 @@
 
 namespace kvfs::journal {
 
-Result<bool> Journal::JoinsBurst(const replication::Commit& commit) {
+Result<bool> Journal::JoinsBurst(const replication::Commit& commit, bool is_held) {
   if (!is_tree_current()) {
     return false;
   }
@@ -21,19 +21,26 @@ Result<bool> Journal::JoinsBurst(const replication::Commit& commit) {
   } else if (made_micros - burst_began_micros_ >= kMaxBurstMicros) {
     return false;
   }
-  return burst_.Admit(commit.txns);
+  return is_held ? burst_.AdmitHeld(commit.txns) : burst_.Admit(commit.txns);
 }
 
-Task<Result<bool>> Journal::ChoosePath(const replication::Commit* commit, bool may_wait) {
-  if (may_wait && !burst_.empty()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const bool joins, JoinsBurst(*commit));
+Task<Result<bool>> Journal::ChoosePath(const replication::Commit* commit, bool may_wait,
+                                       bool is_small) {
+  const bool is_held = may_wait && IsWithinHold(commit->txns);
+  if (!is_held) {
+    EndHoldsChangedBy(commit->txns);
+  }
+  may_wait = may_wait && (is_held || is_small);
+  // A file is released after the burst, which must therefore have no later commit.
+  if (may_wait && !burst_.empty() && !FirstToRelease().has_value()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool joins, JoinsBurst(*commit, is_held));
     if (joins) {
       co_return true;
     }
   }
   const Status completed = co_await CompleteTree();
   KVFS_CO_RETURN_IF_ERROR(completed);
-  co_return may_wait ? JoinsBurst(*commit) : false;
+  co_return may_wait ? JoinsBurst(*commit, is_held) : false;
 }
 
 Status Journal::AddToBurst(const replication::Commit& commit,
@@ -68,58 +75,83 @@ Task<Status> Journal::Seal() {
     co_return Status::Ok();
   }
   const auto guard = co_await write_lock_.Lock();
-  co_return co_await SealLocked();
+  co_return co_await SealUnheld();
 }
 
-Task<Status> Journal::CompleteTree() { return is_unfinished() ? FinishLocked() : SealLocked(); }
+Task<Status> Journal::CompleteTree() { return is_unfinished() ? FinishLocked() : SealUnheld(); }
 
 Task<Status> Journal::SealLocked() {
-  if (burst_.empty()) {
+  EndHolds();
+  return SealUnheld();
+}
+
+Task<Status> Journal::SealUnheld() {
+  if (!has_unsealed_) {
     co_return Status::Ok();
   }
   assert(is_tree_current() && !is_unfinished() && "whatever changes the tree seals first");
+  if (!burst_.empty()) {
+    const Status sealed = co_await SealBurst();
+    KVFS_CO_RETURN_IF_ERROR(sealed);
+  }
+  while (const std::optional<uint64_t> ino = FirstToRelease()) {
+    const Status released = co_await ReleaseNext(*ino);
+    KVFS_CO_RETURN_IF_ERROR(released);
+  }
+  // Last, so that status counts the commits in one way or the other.
+  has_unsealed_ = !burst_.held().files().empty();
+  co_return Status::Ok();
+}
+
+// It is stored even if it changes nothing, or the next burst would repeat the versions of this one.
+Task<Status> Journal::SealBurst() {
   pb::Record record = NewRecord();
-  KVFS_CO_ASSIGN_OR_RETURN(Burst::Seal seal, burst_.PlanSeal(&record));
+  KVFS_CO_ASSIGN_OR_RETURN(Burst::Seal seal, burst_.PlanSeal(&record, HoldsToKeep()));
   const LateSeal late{.planned = burst_.dot(), .record = DotOf(record)};
   const bool is_late = late.planned != late.record;
   if (is_late) {
     seal.plan.writes.push_back(replication::WriteOf(LateSealKey(late), record.facts()));
   }
-  std::vector<replication::ChunkPut> again;
-  uint64_t chunk_bytes = 0;
-  for (const pb::Reference& put : record.puts()) {
-    // A thin member evicts a chunk once its record is confirmed, so that must be the real one.
-    if (is_late) {
-      again.push_back({.id = IdOf(put), .ref = RefOf(put), .data = std::nullopt});
-    }
-    if (put.is_new()) {  // it is only for statistics, and the sender reports a damaged chunk
-      const auto size = store_->SizeOf(replication::ChunkDataKey(IdOf(put)));
-      chunk_bytes += size.ok() ? size->raw_bytes : 0;
-    }
-  }
-  if (!record.puts().empty()) {
-    StampPuts(&record);
-  }
-  KVFS_CO_RETURN_IF_ERROR(Measure(chunk_bytes, &record));
-  std::vector<replication::ChunkChange> chunks = replication::GroupByChunk(again, {});
-  const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
-  KVFS_CO_RETURN_IF_ERROR(SkipAbsent(store_, &chunks));
-
-  // The commits are acknowledged, so their seal may use the reserve of a full disk. It is stored
-  // even if it changes nothing, or the next burst would repeat the versions of this one.
-  const int64_t age_micros = parts_.clock->MonotonicMicros() - burst_began_micros_;
-  KVFS_CO_RETURN_IF_ERROR(
-      Store(record, &chunks, &seal.plan, {.may_use_reserve = true}, {.age_micros = age_micros}));
+  const std::function<void()> clear = [&] { burst_.Clear(seal.held); };
+  const Status stored = co_await StoreSeal(&record, &seal.plan, /*puts_again=*/is_late, &clear);
+  KVFS_CO_RETURN_IF_ERROR(stored);
   if (is_late) {
     const std::lock_guard lock(mutex_);
     late_seals_.push_back(late);
   }
+  held_bytes_ += BytesOfNewChunks(seal.held_puts);
   parts_.on_items(seal.plan, 0, &seal.commit);
-  has_unsealed_ = false;  // last, so that status counts the commits in one way or the other
   if (seal.queues_drops) {
     NoteDrops();
   }
   co_return Status::Ok();
+}
+
+// It is only for statistics, and the sender reports a damaged chunk.
+uint64_t Journal::BytesOfChunk(const pb::Reference& put) const {
+  const auto size = store_->SizeOf(replication::ChunkDataKey(IdOf(put)));
+  return size.ok() ? size->raw_bytes : 0;
+}
+
+Task<Status> Journal::StoreSeal(pb::Record* record, TreePlan* plan, bool puts_again,
+                                const std::function<void()>* finish) {
+  std::vector<replication::ChunkPut> again;
+  // A thin member evicts a chunk once its record is confirmed, so that must be the real one.
+  for (int i = 0; puts_again && i < record->puts_size(); ++i) {
+    const pb::Reference& put = record->puts(i);
+    again.push_back({.id = IdOf(put), .ref = RefOf(put), .data = std::nullopt});
+  }
+  if (!record->puts().empty()) {
+    StampPuts(record);
+  }
+  KVFS_CO_RETURN_IF_ERROR(Measure(BytesOfNewChunks(record->puts()), record));
+  std::vector<replication::ChunkChange> chunks = replication::GroupByChunk(again, {});
+  const Guards chunk_guards = co_await parts_.chunks->Lock(&chunks);
+  KVFS_CO_RETURN_IF_ERROR(SkipAbsent(store_, &chunks));
+  // The commits are acknowledged, so the record may use the reserve of a full disk.
+  const int64_t age_micros = parts_.clock->MonotonicMicros() - burst_began_micros_;
+  co_return Store(*record, &chunks, plan, {.may_use_reserve = true}, {.age_micros = age_micros},
+                  finish);
 }
 
 // ---- Late seals ----
@@ -146,9 +178,12 @@ Task<Result<bool>> Journal::DecideLateSeals(bool only_discards) {
     if (!is_tree_current()) {
       break;
     }
+    const bool retracts = Has(extent_.applied, seal->planned) && !only_discards;
+    if (retracts) {
+      EndHolds();
+    }
     const Status completed = co_await CompleteTree();
     KVFS_CO_RETURN_IF_ERROR(completed);
-    const bool retracts = Has(extent_.applied, seal->planned) && !only_discards;
     KVFS_CO_RETURN_IF_ERROR(EndLateSeal(*seal, retracts));
     has_decided = true;
   }

@@ -75,7 +75,7 @@ Task<Status> Journal::FinishLocked() {
 // ---- Copies ----
 
 Status Journal::DiscardTree() {
-  assert(burst_.empty() && "its commits need the tree");
+  assert(!has_unsealed_ && "its commits need the tree");
   if (has_tree()) {
     KVFS_RETURN_IF_ERROR(KeepSalvage());
   }
@@ -189,6 +189,7 @@ Task<Status> Journal::RestateSalvage(bool only_discards) {
   Bytes key = TablePrefix(Table::kSalvage);
   while (has_salvage_ && is_tree_current()) {
     const auto guard = co_await write_lock_.Lock();
+    EndHolds();
     const Status completed = co_await CompleteTree();
     KVFS_CO_RETURN_IF_ERROR(completed);
     if (is_tree_current()) {
@@ -239,7 +240,7 @@ Result<TreePlan> Journal::PlanImport(const std::vector<client::ItemKey>& changed
 }
 
 Status Journal::ApplyImport(TreePlan plan) {
-  assert(burst_.empty() && "whatever changes the tree seals first");
+  assert(!has_unsealed_ && "whatever changes the tree seals first");
   {
     const std::unique_lock lock(tree_mutex_);
     if (is_derived()) {

@@ -10,6 +10,9 @@ namespace kvfs::journal {
 
 // The byte after replication::kJournalSpace.
 enum class Table : char {
+  kHeldDrop = 'D',    // reference, chunk -> pb::Reference that a held file has dropped
+  kHeldFile = 'H',    // birth directory, inode -> pb::Record with the items of a held file
+  kHeldPut = 'P',     // reference, chunk -> pb::Reference that a held file has put
   kLateSeal = 'S',    // the two dots of a LateSeal -> the facts of its record
   kHead = 'a',        // actor -> its last record here
   kBaseItem = 'b',    // pk, ck -> pb::BaseItem

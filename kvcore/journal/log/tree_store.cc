@@ -315,6 +315,11 @@ Status TreeStore::AddPlainChange(ByteView pk, const Bytes& ck, const Bytes* valu
 Result<TreePlan> TreeStore::PlanCommit(const std::vector<client::Txn>& txns, pb::Record* record,
                                        client::CommitResult* result) const {
   KVFS_RETURN_IF_ERROR(CheckPreconditions(*this, txns, result));
+  return PlanChecked(txns, record, result);
+}
+
+Result<TreePlan> TreeStore::PlanChecked(const std::vector<client::Txn>& txns, pb::Record* record,
+                                        client::CommitResult* result) const {
   KVFS_ASSIGN_OR_RETURN(TreePlan plan, PlanWrites(txns, record));
   for (const client::Txn& txn : txns) {
     // A mount remembers what it has put, under this version. So that must be what the tree shows.

@@ -53,6 +53,7 @@ class TreeStore {
             std::optional<SipHashKey> name_key = std::nullopt, uint64_t self = 0)
       : store_(store), rules_(rules), self_(self), name_key_(name_key) {}
 
+  replication::LocalStore* store() const { return store_; }
   const client::TreeRules* rules() const { return rules_; }
   // As in TreeRules, for the file of a reference.
   Result<std::vector<client::ChunkDrop>> TopChunks(const client::ChunkRef& file,
@@ -79,7 +80,10 @@ class TreeStore {
   // with kConflict if a precondition does not hold. Sets all of `result` but the status.
   Result<TreePlan> PlanCommit(const std::vector<client::Txn>& txns, pb::Record* record,
                               client::CommitResult* result) const;
-  // The same without preconditions and result. Without `dot_of`, all items get the record's dot.
+  // The same for a commit whose preconditions hold.
+  Result<TreePlan> PlanChecked(const std::vector<client::Txn>& txns, pb::Record* record,
+                               client::CommitResult* result) const;
+  // The same without a result. Without `dot_of`, all items get the record's dot.
   Result<TreePlan> PlanWrites(const std::vector<client::Txn>& txns, pb::Record* record,
                               const DotOfItem& dot_of = {}) const;
   // As BurstRule::Admit(), on this tree.

@@ -25,6 +25,7 @@ Task<void> Sealer::Run() {
     // Also for the seals that other changes have forced, and for the commits if the seal has
     // failed.
     syncer_->SyncSoon(/*gather_micros=*/0);
+    ahead_.SendSoon();
     (void)co_await shared_.Sleep(sealed.ok() ? kBusyGatherMicros : kRetryJobMicros);
     if (sealed.ok() && (requests_ -= served) == 0) {
       co_return;

@@ -4,6 +4,7 @@
 
 #include <atomic>
 
+#include "kvcore/journal/state/ahead_sender.h"
 #include "kvcore/journal/state/log_syncer.h"
 
 namespace kvfs::journal {
@@ -25,6 +26,7 @@ class Sealer {
   const Shared shared_;
   LogSyncer* const syncer_;
   env::TaskSet* const tasks_;
+  AheadSender ahead_{shared_, syncer_, tasks_};
   std::atomic<uint64_t> requests_{0};  // Run() is active while this is not 0
 };
 

@@ -12,6 +12,10 @@ constexpr uint64_t kGrantShare = 64;  // of the limit
 }  // namespace
 
 uint64_t Throttle::WrittenWeight() const {
+  return RecordedWeight() + shared_.journal->held_bytes();
+}
+
+uint64_t Throttle::RecordedWeight() const {
   return shared_.journal->own_bytes() + kRecordWeight * shared_.journal->own_records();
 }
 
@@ -20,17 +24,17 @@ bool Throttle::HasRoom() {
   const uint64_t merged = CountOf(shared_.progress->Own(Stage::kMerged), actor);
   const std::lock_guard lock(mutex_);
   // The first unmerged record cannot have been deleted.
-  const uint64_t written = WrittenWeight();
+  const uint64_t recorded = RecordedWeight();
   const auto next = ReadRecord(shared_.journal->store(), {actor, merged + 1});
   const uint64_t weight =
-      next.ok() ? next->total_bytes() - next->bytes() + kRecordWeight * merged : written;
+      next.ok() ? next->total_bytes() - next->bytes() + kRecordWeight * merged : recorded;
   if (weight > merged_weight_) {
     // Half of what is merged pays off the excess, and the writer may use the other half.
     excess_ -= std::min(excess_, (weight - merged_weight_) / 2);
     merged_weight_ = weight;
   }
   allowed_ = merged_weight_ + max_weight_ + excess_;
-  return written < allowed_;
+  return WrittenWeight() < allowed_;
 }
 
 Task<void> Throttle::Admit() {

@@ -21,6 +21,8 @@ class Throttle {
   Task<void> Admit();
 
  private:
+  uint64_t RecordedWeight() const;
+  // The same with the held files.
   uint64_t WrittenWeight() const;
   bool HasRoom();
 

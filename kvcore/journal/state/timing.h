@@ -24,6 +24,9 @@ inline constexpr int64_t kReportDelayMicros = 200'000;
 static_assert(kBusyGatherMicros + kFirstGatherMicros + kMaxGatherMicros < 50'000,
               "a save shows on another machine within a round trip plus 50 ms");
 
+// The chunks of held files that are on their way take about this long, which another save may wait.
+inline constexpr int64_t kAheadMicros = 200'000;
+
 // ---- Requests for records ----
 
 // An active node's request waits so long at its peer, so each side soon notices a silent loss.

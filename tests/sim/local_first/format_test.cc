@@ -68,6 +68,46 @@ TEST_F(LocalFirst, StoredBurstIsSealedAfterRestart) {
   EXPECT_TRUE(Within(300 * kSecond, [&] { return CountKeys(kA, journal::Table::kLateSeal) == 0; }));
 }
 
+TEST_F(LocalFirst, StoredHeldFileIsReleasedAfterRestart) {
+  Write(kA, "f", Chunks("a"));
+  Sleep(kSecond);
+  const fs::Ino file = Find(kA, "f");
+  const client::ItemKey key{fs::keys::DirectoryPk(fs::kRootIno), fs::keys::Inode(file)};
+  fs::pb::Inode inode = *fs::DecodeInode((*nodes_.Run(mounts_[kA].client->Get(key)))->value());
+  inode.set_mode(S_IFREG | 0600U);
+  journal::pb::Record held;
+  held.set_actor(77);
+  held.set_counter(1);
+  held.set_order(1);
+  held.set_time(mounts_[kA].client->Now());
+  held.add_keys()->set_pk(key.pk);
+  journal::pb::ItemChange* const item = held.mutable_keys(0)->add_items();
+  item->set_ck(key.ck);
+  item->set_value(inode.SerializeAsString());
+  Bytes owner;
+  PutBigEndian64(&owner, fs::kRootIno);
+  PutBigEndian64(&owner, file);
+  Writes writes;
+  writes.push_back(replication::WriteOf("\x03H" + owner, held.SerializeAsString()));
+  for (const auto& [table, position] : {std::pair('P', 0U), std::pair('D', 1U)}) {
+    journal::pb::Reference reference;
+    reference.set_id(Bytes(AsBytes(Sha256(Chunks("a")))));
+    *reference.mutable_ref() =
+        replication::ToProto({.home = fs::kRootIno, .ino = file, .level = 0, .position = position});
+    Bytes row = Bytes{'\x03', table} + owner + '\0';
+    PutBigEndian64(&row, position);
+    writes.push_back(replication::WriteOf(row + reference.id(), reference.SerializeAsString()));
+  }
+  ASSERT_TRUE(nodes_.node(kA)->store()->Apply(std::move(writes), {}).ok());
+  nodes_.Kill(kA);
+  Boot(kA);
+  Heal();
+  EXPECT_EQ(nodes_.Run(mounts_[kB].vfs->GetAttr(Find(kB, "f")))->mode, S_IFREG | 0600U);
+  EXPECT_TRUE(Read(kB, "f") == Chunks("a"));
+  using enum journal::Table;
+  EXPECT_EQ(CountKeys(kA, kHeldFile) + CountKeys(kA, kHeldPut) + CountKeys(kA, kHeldDrop), 0U);
+}
+
 TEST_F(LocalFirst, StoredNoteOfMissingChunkIsActedOnAfterRestart) {
   replication::pb::PutChunkRequest put;
   put.set_data(Chunks("x"));

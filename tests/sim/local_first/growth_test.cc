@@ -151,6 +151,7 @@ class OneDiskFull : public Household {
       : Household(
             [](node::ClusterNodeOptions* options) { options->engine.reserve_bytes = 32 * kMiB; }) {
     Write(kA, "old", RandomBytes(12 * kMiB));
+    Write(kA, "video", "");  // a new file would have no name until it has arrived
     Sleep(60 * kSecond);
     SwitchOff(kC);
     auto& disk = nodes_.world().machine(kB).files();

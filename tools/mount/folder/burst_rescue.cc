@@ -31,45 +31,45 @@ std::vector<client::Txn> TransactionsOf(const journal::pb::Record& commit) {
   return txns;
 }
 
-// The rule has admitted each commit on the whole tree. If it refuses one now, the tree has lost
-// facts of that file, and the seal would take the file for a new one. Returns the last commit.
-Result<journal::pb::Record> AdmitAgain(const journal::TreeStore& tree,
-                                       replication::LocalStore* store) {
+// The rule has admitted each commit on the whole tree, except those of held files. If it refuses
+// one now, the tree has lost facts of that file, and the seal would take the file for a new one.
+Status AdmitAgain(const journal::TreeStore& tree, const journal::Dot& seal) {
+  journal::HeldFiles held(&tree);
+  KVFS_RETURN_IF_ERROR(held.Load());
   const auto rule = tree.rules()->NewBurstRule();
   const Bytes table = journal::TablePrefix(journal::Table::kUnsealed);
-  const auto rows = store->Scan(table, replication::PrefixEnd(table));
-  journal::pb::Record commit;
+  const auto rows = tree.store()->Scan(table, replication::PrefixEnd(table));
+  if (!rows->Valid() && held.files().empty()) {
+    return Status::Corruption("the latest changes are unreadable");
+  }
   for (; rows->Valid(); rows->Next()) {
-    KVFS_ASSIGN_OR_RETURN(commit, journal::ParseRecord(rows->value()));
-    KVFS_ASSIGN_OR_RETURN(const bool is_admitted, tree.Ask(rule.get(), TransactionsOf(commit)));
+    KVFS_ASSIGN_OR_RETURN(const journal::pb::Record commit, journal::ParseRecord(rows->value()));
+    const std::vector<client::Txn> txns = TransactionsOf(commit);
+    bool is_admitted = held.files().SoleOwnerOf(txns).has_value();
     if (!is_admitted) {
+      KVFS_ASSIGN_OR_RETURN(is_admitted, tree.Ask(rule.get(), txns));
+    }
+    if (!is_admitted || journal::DotOf(commit) != seal) {
       return Status::Corruption("the files that the latest changes concern are unreadable");
     }
   }
-  KVFS_RETURN_IF_ERROR(rows->status());
-  return commit;
+  return rows->status();
 }
 
 }  // namespace
 
 Result<journal::pb::Record> SealDamagedBurst(engine::Options options, env::Env env,
-                                             const std::string& directory) {
+                                             const std::string& directory,
+                                             journal::pb::Record record) {
   options.read_only = true;
   options.skips_damage = true;
   KVFS_ASSIGN_OR_RETURN(const auto db, engine::Db::Open(options, env, directory));
   node::EngineLocalStore store(db.get());
   const fs::FilesystemRules rules{};
-  // As no particular node, so that it writes no draft: its writer has died with the daemon.
   const journal::TreeStore tree(&store, &rules);
   journal::Burst burst(&tree);
-  KVFS_RETURN_IF_ERROR(burst.Load(&store));
-  KVFS_ASSIGN_OR_RETURN(journal::pb::Record record, AdmitAgain(tree, &store));
-
-  // Each commit has the dot, order and dependencies of the seal.
-  record.clear_keys();
-  record.clear_puts();
-  record.clear_drops();
-  record.clear_put_stamp();
+  KVFS_RETURN_IF_ERROR(burst.LoadAsOne(&store));
+  KVFS_RETURN_IF_ERROR(AdmitAgain(tree, journal::DotOf(record)));
   KVFS_RETURN_IF_ERROR(burst.PlanSeal(&record).status());
   if (!record.puts().empty()) {
     journal::StampPuts(&record);

@@ -9,10 +9,12 @@
 
 namespace kvfs::tools {
 
-// Returns the record that the daemon would have made of its burst, and leaves the store as it is.
+// Returns the record that the daemon would have made of its burst and its held files, and leaves
+// the store as it is. `record` has its dot, order and dependencies.
 // Fails if the store does not open, or has lost one of the commits or something that they build on.
 // Damage in the logs hides commits, so the caller must rule that out.
 Result<journal::pb::Record> SealDamagedBurst(engine::Options options, env::Env env,
-                                             const std::string& directory);
+                                             const std::string& directory,
+                                             journal::pb::Record record);
 
 }  // namespace kvfs::tools

@@ -168,6 +168,7 @@ class SharedRescue {
       KVFS_RETURN_IF_ERROR(TakePins(key, value));
       KVFS_RETURN_IF_ERROR(TakeVault(key, value));
       KVFS_RETURN_IF_ERROR(TakeJournal(key, value));
+      audit_.SetLatest(key, value);
       return to_.TakeReferencedChunk(key, value);
     };
     KVFS_ASSIGN_OR_RETURN(const std::string obstacle,
@@ -196,13 +197,13 @@ class SharedRescue {
 
   // A burst that cannot be sealed is left to the audit, which reports it as lost.
   Status TakeBurst() {
-    const std::optional<journal::Dot> unsealed = audit_.FindUnsealed();
+    const std::optional<journal::pb::Record> unsealed = audit_.FindUnsealed();
     // The engine would show only a part of the burst, and a peer may have the seal of all of it.
     if (!unsealed.has_value() || has_gap_ || has_unreplayed_writes_) {
       return Status::Ok();
     }
-    const Result<journal::pb::Record> seal = SealDamagedBurst(options_, env_, from_);
-    if (!seal.ok() || journal::DotOf(*seal) != *unsealed) {
+    const Result<journal::pb::Record> seal = SealDamagedBurst(options_, env_, from_, *unsealed);
+    if (!seal.ok()) {
       return Status::Ok();
     }
     KVFS_ASSIGN_OR_RETURN(const bool is_readable, to_.HasRecord(*seal));
@@ -249,8 +250,10 @@ class SharedRescue {
   Status TakeLogged(const engine::BatchReader::Entry& write, bool is_replayed) {
     has_unreplayed_writes_ = has_unreplayed_writes_ || !is_replayed;
     if (write.type != engine::EntryType::kValue) {
+      audit_.SetLatest(write.key, std::nullopt);
       return Status::Ok();
     }
+    audit_.SetLatest(write.key, write.value);
     if (const auto record = UsableRecord(write.key, write.value); record.has_value()) {
       audit_.AddLoggedRecord(*record);
     }

@@ -44,19 +44,50 @@ void UnsentAudit::AddCommit(ByteView key, ByteView value) {
   }
 }
 
+void UnsentAudit::SetLatest(ByteView key, std::optional<ByteView> value) {
+  if (!key.starts_with(journal::TablePrefix(journal::Table::kHeldFile))) {
+    return;
+  }
+  held_.erase(Bytes(key));
+  if (Result<journal::pb::Record> row = journal::ParseRecord(value.value_or(ByteView()));
+      row.ok()) {
+    held_.emplace(key, std::move(*row));
+  }
+}
+
+std::optional<journal::pb::Record> UnsentAudit::FindRelease() const {
+  if (held_.empty()) {
+    return std::nullopt;
+  }
+  journal::pb::Record record = held_.begin()->second;
+  journal::Counts deps = heads_;
+  record.set_counter(deps[record.actor()] + 1);
+  record.set_order(head_order_ + 1);
+  record.set_is_for_tree(true);
+  deps.erase(record.actor());
+  replication::ToProto(deps, record.mutable_deps());
+  return record;
+}
+
 // Any record seals the burst first. After a restart another actor does that, so the order tells.
-std::optional<journal::Dot> UnsentAudit::FindUnsealed() const {
-  std::optional<journal::Dot> latest;
+std::optional<journal::pb::Record> UnsentAudit::FindUnsealed() const {
+  std::optional<journal::pb::Record> latest = FindRelease();
   uint64_t order = head_order_;
   for (const auto& [seal, commits] : bursts_) {
     const journal::pb::Record& last = commits.rbegin()->second;
     if (last.order() > order) {
       order = last.order();
-      latest = seal;
+      latest = last;
     }
   }
-  const bool is_sent = latest.has_value() && CountOf(elsewhere_, latest->epoch) >= latest->counter;
-  return is_sent ? std::nullopt : latest;
+  if (!latest.has_value() || CountOf(elsewhere_, latest->actor()) >= latest->counter()) {
+    return std::nullopt;
+  }
+  latest->clear_keys();
+  latest->clear_puts();
+  latest->clear_drops();
+  latest->clear_put_stamp();
+  return latest;
 }
 
 void UnsentAudit::AddLoggedRecord(const journal::pb::Record& record) {
@@ -167,9 +198,10 @@ void UnsentAudit::AddLostCommit(const journal::pb::Record& commit, RecentFiles* 
 
 UnsentAudit::Findings UnsentAudit::Finish() {
   // Its record is lost like any other, unless the caller has made it.
-  const std::optional<journal::Dot> unsealed = FindUnsealed();
+  const std::optional<journal::Dot> unsealed = FindUnsealed().transform(journal::DotOf);
   if (unsealed.has_value()) {
     heads_[unsealed->epoch] = std::max(heads_[unsealed->epoch], unsealed->counter);
+    bursts_[*unsealed].merge(held_);
   }
   for (const auto& [id, head] : heads_) {
     const uint64_t known = std::max(actors_[id].last, CountOf(elsewhere_, id));

@@ -29,13 +29,16 @@ class UnsentAudit {
     std::vector<journal::pb::Record> lost_commits;  // the readable ones of the lost bursts
   };
 
-  // First these three, with all that is readable. The last two need the order of the logs.
+  // First these four, with all that is readable. The last three need the order of the logs.
   void AddKey(ByteView key, ByteView value);
+  // Takes only the rows of held files. Unlike AddKey(), it must not get values that were replaced.
+  void SetLatest(ByteView key, std::optional<ByteView> value);
   void AddLoggedRecord(const journal::pb::Record& record);
   void AddGap(const LogGap& gap);
 
-  // Returns the dot of the burst that no seal is known to have followed.
-  std::optional<journal::Dot> FindUnsealed() const;
+  // Returns the dot, order and dependencies of the record that the daemon had yet to make: of a
+  // burst that no seal is known to have followed, or else of the held files.
+  std::optional<journal::pb::Record> FindUnsealed() const;
 
   // Then this, in the order of journal::RescuedKey().
   void AddRecord(const journal::pb::Record& record);
@@ -55,6 +58,7 @@ class UnsentAudit {
   };
 
   void AddCommit(ByteView key, ByteView value);
+  std::optional<journal::pb::Record> FindRelease() const;
   // The `count` records of an actor that follow its record `after` are lost.
   void AddLoss(uint64_t id, uint64_t after, uint64_t count);
   void AddLostCommit(const journal::pb::Record& commit, RecentFiles* recent);
@@ -65,6 +69,7 @@ class UnsentAudit {
   uint64_t head_order_ = 0;      // the Lamport time of the latest of those
   // The commits of bursts, also of sealed ones: by the dot of their seal, and by their key.
   std::map<journal::Dot, std::map<Bytes, journal::pb::Record>> bursts_;
+  std::map<Bytes, journal::pb::Record> held_;  // by key
   std::optional<journal::Dot> last_logged_;
   uint64_t batches_lost_at_end_ = 0;  // after that record
   std::vector<fs::InodeRef> mentioned_;

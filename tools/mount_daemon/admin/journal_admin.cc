@@ -14,7 +14,7 @@ Task<ops::AdminResponse> JournalAdmin::Handle(ops::AdminRequest request) {
     };
     fs::Errno committed = co_await vfs_->WhileStill(nothing);
     if (committed.ok()) {
-      committed = co_await vfs_->FinishDrafts();
+      committed = co_await vfs_->EndHolds();
     }
     if (!committed.ok()) {
       co_return ops::ErrorResponse(FromErrno(committed).Annotate("cannot write buffered data"));

@@ -1,4 +1,4 @@
-#include "fs/mount/open/closing_drafts.h"
+#include "fs/mount/open/closing_holds.h"
 
 #include <algorithm>
 
@@ -13,17 +13,19 @@ constexpr int64_t kReleaseMicros = 1'000'000;
 
 }  // namespace
 
-void ClosingDrafts::NoteFlush(uint64_t handle, InodeRef file) {
+void ClosingHolds::NoteFlush(uint64_t handle, InodeRef file, bool is_empty) {
   const std::lock_guard lock(mutex_);
   Closing& closing = by_handle_[handle];
   closing.file = file;
   closing.flush = ++flushes_;
+  closing.is_empty = is_empty;
   closing.until_micros =
-      clock_->MonotonicMicros() + (closing.has_duplicate ? kLaterFlushMicros : kFirstFlushMicros);
+      clock_->MonotonicMicros() +
+      (closing.has_duplicate || is_empty ? kLaterFlushMicros : kFirstFlushMicros);
   any_ = true;
 }
 
-void ClosingDrafts::NoteUse(uint64_t handle) {
+void ClosingHolds::NoteUse(uint64_t handle) {
   if (!any_) {
     return;
   }
@@ -33,13 +35,13 @@ void ClosingDrafts::NoteUse(uint64_t handle) {
     if (found == by_handle_.end()) {
       return;
     }
-    found->second.has_duplicate = true;
+    found->second.has_duplicate = !found->second.is_empty;
     found->second.until_micros = 0;
   }
   changed_.Notify();
 }
 
-void ClosingDrafts::BeginRelease(uint64_t handle) {
+void ClosingHolds::BeginRelease(uint64_t handle) {
   if (!any_) {
     return;
   }
@@ -49,7 +51,7 @@ void ClosingDrafts::BeginRelease(uint64_t handle) {
   }
 }
 
-void ClosingDrafts::NoteFinished(uint64_t handle) {
+void ClosingHolds::NoteFinished(uint64_t handle) {
   if (!any_) {
     return;
   }
@@ -61,34 +63,34 @@ void ClosingDrafts::NoteFinished(uint64_t handle) {
   changed_.Notify();
 }
 
-int64_t ClosingDrafts::TimeLeft(uint64_t last_flush) const {
+int64_t ClosingHolds::TimeLeft(uint64_t last_flush, Ino changing) const {
   const int64_t now = clock_->MonotonicMicros();
   const std::lock_guard lock(mutex_);
   int64_t left = 0;
   for (const auto& [handle, closing] : by_handle_) {
-    if (closing.flush <= last_flush) {
+    if (closing.flush <= last_flush && closing.file.ino != changing) {
       left = std::max(left, closing.until_micros - now);
     }
   }
   return left;
 }
 
-Task<void> ClosingDrafts::Await() {
+Task<void> ClosingHolds::Await(Ino changing) {
   if (!any_) {
     co_return;
   }
   const uint64_t last_flush = flushes_;  // later ones must not keep the caller waiting
-  for (int64_t left = TimeLeft(last_flush); left > 0; left = TimeLeft(last_flush)) {
-    const std::function<bool()> is_over = [this, last_flush] { return TimeLeft(last_flush) == 0; };
+  const std::function<bool()> is_over = [&] { return TimeLeft(last_flush, changing) == 0; };
+  while (const int64_t left = TimeLeft(last_flush, changing)) {
     (void)co_await changed_.Await(is_over, std::min(left, kLaterFlushMicros));
   }
 }
 
-std::map<uint64_t, InodeRef> ClosingDrafts::LikelyClosed() const {
+std::map<uint64_t, InodeRef> ClosingHolds::LikelyClosed() const {
   const std::lock_guard lock(mutex_);
   std::map<uint64_t, InodeRef> files;
   for (const auto& [handle, closing] : by_handle_) {
-    if (!closing.has_duplicate) {
+    if (!closing.has_duplicate && !closing.is_empty) {
       files.emplace(handle, closing.file);
     }
   }

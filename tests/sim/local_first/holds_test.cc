@@ -1,12 +1,12 @@
 // Other machines keep the old version of a truncated file until its writer has finished.
-#include "tests/sim/local_first/machines_test_support.h"
+#include "tests/sim/local_first/history_test_support.h"
 
 namespace kvfs::sim {
 namespace {
 
-class Drafts : public Household {
+class Holds : public Household {
  protected:
-  Drafts() {
+  Holds() {
     Write(kA, "f", "old");
     Sleep(2 * kSecond);
     fs::Vfs* const vfs = mounts_[kA].vfs.get();
@@ -42,14 +42,14 @@ class Drafts : public Household {
   Bytes written_;
 };
 
-TEST_F(Drafts, ShowsAtTheClose) {
+TEST_F(Holds, ShowsAtTheClose) {
   KeepWriting();
   EXPECT_TRUE(Read(kA, "f") == written_);
   Close();
   ExpectEverywhere(kSecond);
 }
 
-TEST_F(Drafts, CloseOfADuplicateShowsNothing) {
+TEST_F(Holds, CloseOfADuplicateShowsNothing) {
   for (int i = 0; i < 10; ++i) {
     Add("line\n");
     ASSERT_TRUE(nodes_.Run(file_.vfs->Flush(file_.ino, file_.handle)).ok());
@@ -60,7 +60,7 @@ TEST_F(Drafts, CloseOfADuplicateShowsNothing) {
   ExpectEverywhere(kSecond);
 }
 
-TEST_F(Drafts, NextChangeWaitsForALateRelease) {
+TEST_F(Holds, NextChangeWaitsForALateRelease) {
   Add("new");
   ASSERT_TRUE(nodes_.Run(file_.vfs->Flush(file_.ino, file_.handle)).ok());
   const fs::Credentials root;
@@ -71,7 +71,7 @@ TEST_F(Drafts, NextChangeWaitsForALateRelease) {
   EXPECT_TRUE(nodes_.Run(std::move(making)).ok());
 }
 
-TEST_F(Drafts, ShowsBeforeItsNewName) {
+TEST_F(Holds, ShowsBeforeItsNewName) {
   Add("new");
   ASSERT_TRUE(nodes_.Run(file_.vfs->Flush(file_.ino, file_.handle, /*pid=*/7)).ok());
   ASSERT_TRUE(
@@ -82,7 +82,7 @@ TEST_F(Drafts, ShowsBeforeItsNewName) {
   Close();
 }
 
-TEST_F(Drafts, ShowsAtFsyncAndThenFlows) {
+TEST_F(Holds, ShowsAtFsyncAndThenFlows) {
   KeepWriting();
   ASSERT_TRUE(nodes_.Run(file_.vfs->Fsync(file_.ino, file_.handle, false)).ok());
   ExpectEverywhere(kSecond);
@@ -91,20 +91,20 @@ TEST_F(Drafts, ShowsAtFsyncAndThenFlows) {
   Close();
 }
 
-TEST_F(Drafts, ShowsAfterAPause) {
+TEST_F(Holds, ShowsAfterAPause) {
   KeepWriting();
   ExpectEverywhere(7 * kSecond);
   Close();
 }
 
-TEST_F(Drafts, TruncationAloneShowsAtTheClose) {
+TEST_F(Holds, TruncationAloneShowsAtTheClose) {
   Sleep(2 * kSecond);
   EXPECT_EQ(Read(kB, "f"), "old");
   Close();
   ExpectEverywhere(kSecond);
 }
 
-TEST_F(Drafts, OldVersionStaysWhileTheWriterIsAway) {
+TEST_F(Holds, OldVersionStaysWhileTheWriterIsAway) {
   KeepWriting();
   Isolate(kA);
   Close();
@@ -114,7 +114,7 @@ TEST_F(Drafts, OldVersionStaysWhileTheWriterIsAway) {
   ExpectEverywhere(kSecond);
 }
 
-TEST_F(Drafts, MachinesAgreeAfterTheWritersCrash) {
+TEST_F(Holds, MachinesAgreeAfterTheWritersCrash) {
   KeepWriting();
   ASSERT_TRUE(nodes_.Run(mounts_[kA].client->Sync()).ok());
   nodes_.Kill(kA);
@@ -125,7 +125,7 @@ TEST_F(Drafts, MachinesAgreeAfterTheWritersCrash) {
   ExpectEverywhere(60 * kSecond);
 }
 
-TEST_F(Drafts, SaveOfAnotherMachineMeanwhileIsKept) {
+TEST_F(Holds, SaveOfAnotherMachineMeanwhileIsKept) {
   KeepWriting();
   Write(kB, "f", "other");
   Sleep(kSecond);
@@ -140,7 +140,31 @@ TEST_F(Drafts, SaveOfAnotherMachineMeanwhileIsKept) {
   }
 }
 
-TEST_F(Drafts, OutlivesADeletionThatHasNotSeenIt) {
+TEST_F(Holds, ReaderElsewhereDoesNotEndIt) {
+  Sleep(kSecond);
+  const OpenFile reader = Open(kB, "f");
+  ASSERT_TRUE(nodes_.Run(reader.vfs->Read(reader.ino, reader.handle, 0, 3)).ok());
+  ASSERT_TRUE(nodes_.Run(reader.vfs->Release(reader.ino, reader.handle)).ok());
+  for (int i = 0; i < 6; ++i) {  // until the access time has been committed
+    KeepWriting();
+  }
+  Close();
+  ExpectEverywhere(kSecond);
+}
+
+TEST_F(Holds, SecondOverwriteDoesNotHideTheFirst) {
+  Add("first");
+  Close();
+  file_.handle = nodes_.Run(file_.vfs->Open(file_.ino, O_WRONLY | O_TRUNC))->handle;
+  written_.clear();
+  Add("second");
+  Sleep(kSecond);
+  EXPECT_EQ(Read(kB, "f"), "first");
+  Close();
+  ExpectEverywhere(kSecond);
+}
+
+TEST_F(Holds, OutlivesADeletionThatHasNotSeenIt) {
   KeepWriting();
   Sleep(3 * kSecond);
   Isolate(kB);
@@ -148,6 +172,25 @@ TEST_F(Drafts, OutlivesADeletionThatHasNotSeenIt) {
   Remove(kB, "f");
   Heal();
   ExpectEverywhere(30 * kSecond);
+}
+
+TEST_F(WithHistory, RewindOfAHeldFileCanBeUndone) {
+  Write(kA, "f", "old");
+  const int64_t before = Mark();
+  fs::Vfs* const vfs = mounts_[kA].vfs.get();
+  std::vector<fs::CreateReply> files;
+  for (const char* const name : {"f", "g"}) {
+    const fs::CreateReply& file = files.emplace_back(*nodes_.Run(
+        vfs->CreateFile(fs::kRootIno, name, 0644, O_RDWR | O_TRUNC, {.uid = 1000, .gid = 1000})));
+    ASSERT_TRUE(nodes_.Run(vfs->Write(file.attr.ino, file.open.handle, 0, "new", {})).ok());
+  }
+  EXPECT_THAT(Rewind(kA, "/", before), IsEmpty());
+  for (const fs::CreateReply& file : files) {
+    ASSERT_TRUE(nodes_.Run(vfs->Release(file.attr.ino, file.open.handle)).ok());
+  }
+  EXPECT_EQ(Read(kA, "f"), "old");
+  EXPECT_THAT(Rewind(kA, "/", rewound_.began), IsEmpty());
+  EXPECT_EQ(Read(kA, "f") + Read(kA, "g"), "newnew");
 }
 
 }  // namespace
