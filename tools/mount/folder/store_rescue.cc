@@ -168,7 +168,6 @@ class SharedRescue {
       KVFS_RETURN_IF_ERROR(TakePins(key, value));
       KVFS_RETURN_IF_ERROR(TakeVault(key, value));
       KVFS_RETURN_IF_ERROR(TakeJournal(key, value));
-      audit_.SetLatest(key, value);
       return to_.TakeReferencedChunk(key, value);
     };
     KVFS_ASSIGN_OR_RETURN(const std::string obstacle,
@@ -250,10 +249,9 @@ class SharedRescue {
   Status TakeLogged(const engine::BatchReader::Entry& write, bool is_replayed) {
     has_unreplayed_writes_ = has_unreplayed_writes_ || !is_replayed;
     if (write.type != engine::EntryType::kValue) {
-      audit_.SetLatest(write.key, std::nullopt);
+      audit_.EraseKey(write.key);
       return Status::Ok();
     }
-    audit_.SetLatest(write.key, write.value);
     if (const auto record = UsableRecord(write.key, write.value); record.has_value()) {
       audit_.AddLoggedRecord(*record);
     }

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <ranges>
+#include <utility>
 
 #include "fs/model/keys.h"
 #include "fs/model/records.pb.h"
+#include "kvcore/base/coding.h"
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/sync/rescued_records.h"
 #include "kvcore/versioning/hybrid_clock.h"
@@ -33,6 +35,8 @@ void UnsentAudit::AddKey(ByteView key, ByteView value) {
     }
   } else if (is_in(Table::kUnsealed)) {
     AddCommit(key, value);
+  } else if (is_in(Table::kHeldFile)) {
+    AddHeldFile(key, value);
   }
 }
 
@@ -44,14 +48,21 @@ void UnsentAudit::AddCommit(ByteView key, ByteView value) {
   }
 }
 
-void UnsentAudit::SetLatest(ByteView key, std::optional<ByteView> value) {
-  if (!key.starts_with(journal::TablePrefix(journal::Table::kHeldFile))) {
-    return;
+void UnsentAudit::AddHeldFile(ByteView key, ByteView value) {
+  if (Result<journal::pb::Record> row = journal::ParseRecord(value); row.ok()) {
+    journal::pb::Record& latest = held_[Bytes(key)];
+    if (row->order() > latest.order()) {
+      latest = std::move(*row);
+    }
   }
-  held_.erase(Bytes(key));
-  if (Result<journal::pb::Record> row = journal::ParseRecord(value.value_or(ByteView()));
-      row.ok()) {
-    held_.emplace(key, std::move(*row));
+}
+
+// Without a manifest, the tables also yield rows that a release has erased.
+void UnsentAudit::ForgetReleased(const fs::pb::FactChanges::OfInode& file, uint64_t order) {
+  Bytes key = journal::NumberKey(journal::Table::kHeldFile, file.home());
+  PutBigEndian64(&key, file.ino());
+  if (const auto row = held_.find(key); row != held_.end() && row->second.order() < order) {
+    held_.erase(row);
   }
 }
 
@@ -98,6 +109,11 @@ void UnsentAudit::AddLoggedRecord(const journal::pb::Record& record) {
 void UnsentAudit::AddGap(const LogGap& gap) {
   batches_lost_at_end_ += gap.batches;
   mentioned_.append_range(InodesMentionedIn(gap.bytes));
+  // The gap may have released the held files, so they share the fate of the next record.
+  for (auto& [key, row] : std::exchange(held_, {})) {
+    const journal::Dot last = last_logged_.value_or(journal::DotOf(row));
+    bursts_[{last.epoch, last.counter + 1}].emplace(key, std::move(row));
+  }
 }
 
 void UnsentAudit::AddRecord(const journal::pb::Record& record) {
@@ -125,6 +141,7 @@ void UnsentAudit::AddRecord(const journal::pb::Record& record) {
     if (inode.ino() != inode.home()) {
       actor.recent.Add({.ino = inode.ino(), .home = inode.home()});
       FollowFile(inode, journal::RescuedKey(record));
+      ForgetReleased(inode, record.order());
     }
   }
 }
@@ -163,6 +180,7 @@ void UnsentAudit::AddLoss(uint64_t id, uint64_t after, uint64_t count) {
   for (const auto& [seal, commits] : bursts) {
     for (const auto& [key, commit] : commits) {
       AddLostCommit(commit, &lost.before);
+      lost.count = 1;  // the save that it belongs to may have taken all these records
     }
   }
   const auto is_empty = [this](fs::InodeRef file) { return empty_.contains(file.ino); };
@@ -197,6 +215,10 @@ void UnsentAudit::AddLostCommit(const journal::pb::Record& commit, RecentFiles* 
 }
 
 UnsentAudit::Findings UnsentAudit::Finish() {
+  // A release that another machine has may be deleted here.
+  std::erase_if(held_, [this](const auto& row) {
+    return row.second.counter() < CountOf(elsewhere_, row.second.actor());
+  });
   // Its record is lost like any other, unless the caller has made it.
   const std::optional<journal::Dot> unsealed = FindUnsealed().transform(journal::DotOf);
   if (unsealed.has_value()) {

@@ -31,8 +31,7 @@ class UnsentAudit {
 
   // First these four, with all that is readable. The last three need the order of the logs.
   void AddKey(ByteView key, ByteView value);
-  // Takes only the rows of held files. Unlike AddKey(), it must not get values that were replaced.
-  void SetLatest(ByteView key, std::optional<ByteView> value);
+  void EraseKey(ByteView key) { held_.erase(Bytes(key)); }
   void AddLoggedRecord(const journal::pb::Record& record);
   void AddGap(const LogGap& gap);
 
@@ -58,6 +57,8 @@ class UnsentAudit {
   };
 
   void AddCommit(ByteView key, ByteView value);
+  void AddHeldFile(ByteView key, ByteView value);
+  void ForgetReleased(const fs::pb::FactChanges::OfInode& file, uint64_t order);
   std::optional<journal::pb::Record> FindRelease() const;
   // The `count` records of an actor that follow its record `after` are lost.
   void AddLoss(uint64_t id, uint64_t after, uint64_t count);
