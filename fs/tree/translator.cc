@@ -101,6 +101,8 @@ class Translator {
     }
     for (const writers::Writer& writer : commit_.writers) {
       FinishDraft(workspace_->Get(writer.file), writer.node, draft_);
+      // This may end a hold, after `cp copy f` has returned. Then `rm copy` must find the copy.
+      intent_.written.erase(writer.file.ino);
     }
     for (const auto& [ck, note] : commit_.notes) {
       if (!note.empty() || workspace_->Item(NoteItem(ck)).has_value()) {

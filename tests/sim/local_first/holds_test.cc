@@ -174,6 +174,22 @@ TEST_F(Holds, OutlivesADeletionThatHasNotSeenIt) {
   ExpectEverywhere(30 * kSecond);
 }
 
+TEST_F(Household, CopyStaysWhenItsContentIsWrittenOverTheFile) {
+  Write(kA, "f", "base");
+  Sleep(kSecond);
+  Isolate(kB);
+  Write(kB, "f", "earlier");
+  Sleep(kSecond);
+  Write(kA, "f", "later");
+  Heal();
+  const std::set<std::string> names = Names(kA);
+  ASSERT_EQ(names.size(), 2U);
+  Write(kA, "f", Read(kA, *names.rbegin()));
+  Sleep(kSecond);
+  EXPECT_EQ(Names(kA), names);
+  EXPECT_EQ(Names(kB), names);
+}
+
 TEST_F(WithHistory, RewindOfAHeldFileCanBeUndone) {
   Write(kA, "f", "old");
   const int64_t before = Mark();

@@ -157,6 +157,22 @@ TEST_F(NewFiles, ChunkThatIsReplacedWithinTheHoldIsFreed) {
   EXPECT_EQ(CopiesOf('a'), 0U);
 }
 
+TEST_F(NewFiles, VersionThatIsOverwrittenOfflineIsNotSent) {
+  Isolate(kA);
+  for (const int flags : {O_WRONLY, O_WRONLY | O_TRUNC}) {
+    written_.clear();
+    Create(kA, fs::kRootIno, flags);
+    Sleep(100 * kMilli);
+    Add(RandomBytes(16 * kChunkBytes));
+    Commit();
+    Sleep(100 * kMilli);
+    Close();
+    Sleep(2 * kSecond);
+  }
+  EXPECT_LT(TrafficOf([&] { Heal(); }), 2 * 20 * kChunkBytes);  // one version for each peer
+  ExpectEverywhere(0);
+}
+
 TEST_F(NewFiles, PredecessorLosesTheNameMeanwhile) {
   Write(kA, "f", "old");
   Sleep(kSecond);
