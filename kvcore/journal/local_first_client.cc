@@ -93,9 +93,11 @@ bool LocalFirstClient::IsAtHand(ByteView pk) const {
 Task<Result<LocalFirstClient::Server>> LocalFirstClient::FindServer() {
   client::TreeClient* const server = trunk_->server();
   if (!has_tree()) {
-    shared_.journal->EndHolds();  // the other member must show all that this mount has written
-    const Status sealed = co_await shared_.journal->Seal();
-    KVFS_CO_RETURN_IF_ERROR(sealed);
+    if (shared_.journal->has_unsealed()) {  // the other member must get all that this mount wrote
+      shared_.journal->EndHolds();
+      const Status flushed = co_await replicator_->Flush();
+      KVFS_CO_RETURN_IF_ERROR(flushed);
+    }
     env::Wake(shared_.jobs);
     ++begun_calls_;
     const Journal::Extent extent = shared_.journal->extent();
