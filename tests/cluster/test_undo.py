@@ -87,6 +87,9 @@ class Undo(unittest.TestCase):
         self.given("true")
         with self.machines.apart():
             self.on(2, "seq 99999 > big; echo 1 > early; sleep 2.5; seq 2 88888 > big; echo 2 > late")
+            self.on(2, "kvfs sync --timeout 0.01 .", code=2)
+            self.on(2, "kvfs history --purge big")  # or history could supply the version
+            pause()
         self.assertIn(f"NOT UNDONE {self.path}/big", self.on(1, "kvfs undo", code=2))
         self.assertEqual(self.on(1, "ls; tail -n1 big"), "big\nearly\n88888\n")
 
