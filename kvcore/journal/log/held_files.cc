@@ -44,6 +44,25 @@ Result<bool> ReadReferences(replication::LocalStore* store, const Bytes& prefix,
   return rows->Valid();
 }
 
+// Returns whether there are more. A record gets no more new chunks than a commit has, so that they
+// stream with it.
+Result<bool> AddNextPuts(replication::LocalStore* store, const client::ChunkRef& file,
+                         ByteView last_sent, pb::Record* record) {
+  constexpr int kMaxNewChunks = 64;
+  const Bytes prefix = KeyOfFile(Table::kHeldPut, file);
+  const auto rows = store->Scan(prefix, replication::PrefixEnd(prefix));
+  for (int new_chunks = 0; rows->Valid() && new_chunks < kMaxNewChunks &&
+                           record->puts_size() < HeldFiles::kMaxReferences;
+       rows->Next()) {
+    KVFS_ASSIGN_OR_RETURN(pb::Reference put, ParseHeldReference(rows->value()));
+    put.set_is_new(put.is_new() && rows->key() > last_sent);
+    new_chunks += put.is_new() ? 1 : 0;
+    *record->add_puts() = std::move(put);
+  }
+  KVFS_RETURN_IF_ERROR(rows->status());
+  return rows->Valid();
+}
+
 void EraseReferences(Table table, const References& references, TreePlan* plan) {
   for (const pb::Reference& reference : references) {
     plan->writes.push_back(replication::WriteOf(KeyOfReference(table, reference), std::nullopt));
@@ -212,14 +231,9 @@ Result<HeldFiles::Release> HeldFiles::PlanRelease(uint64_t ino, pb::Record* reco
   replication::LocalStore* const store = tree_->store();
   const client::Hold& hold = files_.holds().at(ino);
   Release release{.ino = ino};
-  KVFS_ASSIGN_OR_RETURN(const bool has_more_puts,
-                        ReadReferences(store, KeyOfFile(Table::kHeldPut, hold.file), kMaxReferences,
-                                       record->mutable_puts()));
-  if (const auto sent = sent_up_to_.find(ino); sent != sent_up_to_.end()) {
-    for (pb::Reference& put : *record->mutable_puts()) {
-      put.set_is_new(put.is_new() && KeyOfReference(Table::kHeldPut, put) > sent->second);
-    }
-  }
+  const auto sent = sent_up_to_.find(ino);
+  const ByteView last_sent = sent != sent_up_to_.end() ? ByteView(sent->second) : ByteView();
+  KVFS_ASSIGN_OR_RETURN(const bool has_more_puts, AddNextPuts(store, hold.file, last_sent, record));
   if (!has_more_puts) {
     const ItemOverlay items = items_.Select(hold);
     release.has_items = true;

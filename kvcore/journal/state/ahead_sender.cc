@@ -1,6 +1,7 @@
 #include "kvcore/journal/state/ahead_sender.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace kvfs::journal {
 
@@ -33,22 +34,38 @@ Task<bool> AheadSender::AwaitPeers() {
   co_return has_arrived;
 }
 
+// A second record follows the unconfirmed one, so that the link does not rest between them.
 Task<void> AheadSender::Run() {
+  constexpr uint64_t kUsualChunkBytes = 128U << 10;
+  struct Sent {
+    std::optional<Dot> record;
+    int64_t micros = 0;
+    size_t chunks = 0;
+  };
+  Sent next;
+  size_t max_chunks = chunks_;
+  Journal* const journal = shared_.journal;
   // While the machine is alone, records would only pile up in front of later saves.
-  while (!shared_.is_closing() && shared_.journal->held_bytes() > 0 &&
-         shared_.progress->ReachableMembers().size() > 1) {
-    const bool may_send = co_await AwaitPeers();
-    if (!may_send) {
-      continue;
+  while (!shared_.is_closing() && shared_.progress->ReachableMembers().size() > 1 &&
+         (journal->held_bytes() > 0 || unconfirmed_.has_value())) {
+    if (const uint64_t bytes = journal->held_bytes(); bytes > 0 && !next.record.has_value()) {
+      const Result<std::optional<Dot>> sent = co_await journal->SendAhead(max_chunks);
+      env::Job(shared_.jobs, kSealJob).Report(sent.status(), kRetryJobMicros);
+      syncer_->SyncSoon(/*gather_micros=*/0);
+      if (!sent.ok()) {
+        break;
+      }
+      next = {*sent, shared_.Now(), std::min<size_t>(max_chunks, bytes / kUsualChunkBytes + 1)};
     }
-    const Result<std::optional<Dot>> sent = co_await shared_.journal->SendAhead(chunks_);
-    env::Job(shared_.jobs, kSealJob).Report(sent.status(), kRetryJobMicros);
-    syncer_->SyncSoon(/*gather_micros=*/0);
-    if (!sent.ok() || !sent->has_value()) {
-      break;
+    const bool has_arrived = co_await AwaitPeers();
+    if (has_arrived) {
+      max_chunks = chunks_;
     }
-    unconfirmed_ = *sent;
-    sent_micros_ = shared_.Now();
+    if (has_arrived && next.record.has_value()) {
+      unconfirmed_ = std::exchange(next.record, std::nullopt);
+      sent_micros_ = next.micros;
+      chunks_ = next.chunks;
+    }
   }
   is_running_ = false;
 }
