@@ -169,7 +169,7 @@ TEST_F(NewFiles, VersionThatIsOverwrittenOfflineIsNotSent) {
     Close();
     Sleep(2 * kSecond);
   }
-  EXPECT_LT(TrafficOf([&] { Heal(); }), 2 * 20 * kChunkBytes);  // one version for each peer
+  EXPECT_LT(TrafficOf([&] { Heal(); }), 40 * kChunkBytes);  // one version for each peer
   ExpectEverywhere(0);
 }
 
