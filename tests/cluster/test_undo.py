@@ -86,7 +86,8 @@ class Undo(unittest.TestCase):
     def test_offline_work_whose_earlier_version_never_arrives_stays(self):
         self.given("true")
         with self.machines.apart():
-            self.on(2, "seq 99999 > big; echo 1 > early; sleep 2.5; seq 2 88888 > big; echo 2 > late")
+            # No other file has this content, or its chunks would be there already.
+            self.on(2, "seq 7 99999 > big; echo 1 > early; sleep 2.5; seq 2 88888 > big; echo 2 > late")
             self.on(2, "kvfs sync --timeout 0.01 .", code=2)
             self.on(2, "kvfs history --purge big")  # or history could supply the version
             pause()
