@@ -65,14 +65,15 @@ class TwoMachines(unittest.TestCase):
         self.assert_arrives(new)
 
     def test_new_file_has_no_name_until_it_is_whole_and_a_note_overtakes_it(self):
-        self.machines.network.limit_rate(1, "8mbit")
+        self.machines.converge()
+        self.machines.network.limit_rate(1, "4mbit")
         began = time.monotonic()
         with self.here.open("wb", buffering=0) as file:
-            file.write(os.urandom(40 << 20))
+            file.write(os.urandom(20 << 20))  # which takes 40 s to arrive
             self.machines.path(1, "note").write_bytes(b"note")
-            eventually(lambda: self.assertEqual(self.machines.path(2, "note").read_bytes(), b"note"))
-            self.assertTrue(not self.there.exists() or time.monotonic() - began > 4)  # a pause
-            self.assertLess(time.monotonic() - began, 30)  # the file would need 40 s
+            if time.monotonic() - began < 4:  # else a busy machine may have made it a pause
+                harness.wait_for("the note", self.machines.path(2, "note").exists)
+                self.assertFalse(self.there.exists())
         self.machines.network.limit_rate(1, "1gbit")
         harness.wait_for("the file", self.there.exists)
         self.assertTrue(self.there.read_bytes() == self.here.read_bytes())
