@@ -44,9 +44,14 @@ endif()
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  # Relative paths let checkouts share the cache.
+  # Relative paths let checkouts share the cache. So does the compiler's type: ccache takes "c++"
+  # for a compiler whose precompiled headers depend on the times of files, and every object depends
+  # on one of those.
+  set(ccache_type_GNU gcc)
+  set(ccache_type_Clang clang)
   set(CMAKE_CXX_COMPILER_LAUNCHER
       env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      CCACHE_COMPILERTYPE=${ccache_type_${CMAKE_CXX_COMPILER_ID}}
       CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
 endif()
 
