@@ -1,5 +1,6 @@
 """Other machines see a file as its writer has finished it."""
 
+import fcntl
 import os
 import subprocess
 import threading
@@ -121,6 +122,7 @@ class TwoMachines(unittest.TestCase):
         before = self.machines.shell(1, "", "date -u +%FT%T.%3NZ").strip()
         commands = ("touch f", "kvfs snapshot . whole", "kvfs clone other cloned",
                     "kvfs-admin backup . ../backup --name whole",
+                    "if kvfs umount $PWD; then false; fi", "if kvfs mount --replace $PWD; then false; fi",
                     f"echo 2 > other/x; kvfs rewind other --at {before}")
         for number, command in enumerate(commands):
             with self.subTest(command):
@@ -137,6 +139,19 @@ class TwoMachines(unittest.TestCase):
         copies = [self.machines.path(machine, ".snapshots/whole/f").read_bytes() for machine in (1, 2)]
         self.assertRegex(copies[0], b"^(new)+$")
         self.assertEqual(copies[1], copies[0])
+
+    def test_new_file_shows_while_it_grows_slowly(self):
+        with SteadyWriter(self.here):
+            eventually(lambda: self.assertRegex(self.there.read_bytes(), b"^(new)+$"))
+
+    def test_next_holder_of_a_lock_reads_what_was_written_under_it(self):
+        self.here.write_bytes(b"old")
+        self.assert_arrives(b"old")
+        with self.here.open("wb", buffering=0) as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            file.write(b"new")
+            fcntl.flock(file, fcntl.LOCK_UN)
+            self.assertEqual(self.machines.shell(2, "", "flock f cat f"), "new")
 
     def test_close_write_waits_for_the_close(self):
         with subprocess.Popen(["inotifywait", "-m", "-e", "close_write", "--format=%f", self.there.parent],

@@ -13,7 +13,7 @@ Task<ops::AdminResponse> JournalAdmin::Handle(ops::AdminRequest request) {
       co_return fs::Errno();
     };
     fs::Errno committed = co_await vfs_->WhileStill(nothing);
-    if (committed.ok()) {
+    if (committed.ok() && request.journal().ends_holds()) {
       committed = co_await vfs_->EndHolds();
     }
     if (!committed.ok()) {

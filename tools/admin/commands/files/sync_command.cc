@@ -38,6 +38,14 @@ Result<admin::JournalStatus> AskForJournal(const std::string& data_directory, bo
   return response.journal();
 }
 
+// Only a command that was asked to send everything may show files that are half written.
+Status EndHolds(const std::string& data_directory) {
+  ops::AdminRequest request;
+  request.mutable_journal()->set_flush(true);
+  request.mutable_journal()->set_ends_holds(true);
+  return Ask(data_directory, request).status();
+}
+
 int64_t WallMillis() {
   return std::chrono::duration_cast<std::chrono::milliseconds>(
              std::chrono::system_clock::now().time_since_epoch())
@@ -158,6 +166,7 @@ Result<int> SyncCommand(const SyncFlags& flags) {
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
     return flags.timeout_seconds > 0 ? std::max(flags.timeout_seconds - took.count(), 0.1) : 0;
   };
+  KVFS_RETURN_IF_ERROR(EndHolds(data_directory));
   KVFS_ASSIGN_OR_RETURN(const VaultVisits vaults,
                         VisitVaults(data_directory, flags.timeout_seconds));
   KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome,
@@ -212,6 +221,7 @@ Result<int> SyncCommand(const SyncFlags& flags) {
 }
 
 Result<admin::JournalStatus> SendChanges(const std::string& data_directory) {
+  KVFS_RETURN_IF_ERROR(EndHolds(data_directory));
   KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome, AwaitPeers(data_directory, 0, kReconnectTime));
   return outcome.journal;
 }
