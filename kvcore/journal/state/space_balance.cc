@@ -47,29 +47,51 @@ Status SpaceBalance::Add(const pb::Record& record) {
   const auto new_chunks = std::ranges::count_if(record.puts(), &pb::Reference::is_new);
   const uint64_t average = record.bytes() / std::max<uint64_t>(new_chunks, 1);
   for (const pb::Reference& put : record.puts()) {
-    KVFS_ASSIGN_OR_RETURN(const bool is_here,
-                          store_->Contains(replication::ChunkDataKey(IdOf(put))));
-    if (!is_here) {
-      Lacking& file = lacking_[put.ref().ino()];
-      ++file.chunks;
-      file.bytes += put.is_new() ? average : kTypicalChunkBytes;
-    }
+    KVFS_RETURN_IF_ERROR(AddPut(put, average));
   }
   for (const pb::Reference& drop : record.drops()) {
-    KVFS_ASSIGN_OR_RETURN(const auto chunk,
-                          replication::StoreItems(store_).GetChunkInfo(IdOf(drop)));
-    KVFS_ASSIGN_OR_RETURN(const bool is_queued,
-                          store_->Contains(ReferenceKey(Table::kDrop, IdOf(drop), RefOf(drop))));
-    // Judge() counts the queued drops itself.
-    freed_bytes_ += is_queued ? 0 : FreedByDrop(chunk);
-    // A chunk that the run both puts and drops need never be stored.
-    if (const auto file = lacking_.find(drop.ref().ino());
-        !chunk.present && file != lacking_.end()) {
-      assert(file->second.chunks > 0 && "an entry goes with its last chunk");
-      file->second.bytes -= file->second.bytes / file->second.chunks;
-      if (--file->second.chunks == 0) {
-        lacking_.erase(file);
-      }
+    KVFS_RETURN_IF_ERROR(AddDrop(drop));
+  }
+  return Status::Ok();
+}
+
+Status SpaceBalance::AddPut(const pb::Reference& put, uint64_t new_chunk_bytes) {
+  KVFS_ASSIGN_OR_RETURN(const bool is_here, store_->Contains(replication::ChunkDataKey(IdOf(put))));
+  KVFS_ASSIGN_OR_RETURN(const bool is_missing,
+                        store_->Contains(ReferenceKey(Table::kMissing, IdOf(put), RefOf(put))));
+  if (is_here || is_missing) {  // Judge() counts the missing chunks itself
+    return Status::Ok();
+  }
+  Lacking& file = lacking_[put.ref().ino()];
+  // The release of a held file repeats the puts that have gone ahead, and one drop ends both.
+  if (!put.is_new() && file.repeatable > 0) {
+    --file.repeatable;
+    return Status::Ok();
+  }
+  ++file.chunks;
+  file.repeatable += put.is_new() ? 1 : 0;
+  file.bytes += put.is_new() ? new_chunk_bytes : kTypicalChunkBytes;
+  return Status::Ok();
+}
+
+Status SpaceBalance::AddDrop(const pb::Reference& drop) {
+  KVFS_ASSIGN_OR_RETURN(const bool is_missing,
+                        store_->Contains(ReferenceKey(Table::kMissing, IdOf(drop), RefOf(drop))));
+  if (is_missing) {
+    freed_bytes_ += kTypicalChunkBytes;  // as much as Judge() counts for it
+    return Status::Ok();
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto chunk, replication::StoreItems(store_).GetChunkInfo(IdOf(drop)));
+  KVFS_ASSIGN_OR_RETURN(const bool is_queued,
+                        store_->Contains(ReferenceKey(Table::kDrop, IdOf(drop), RefOf(drop))));
+  // Judge() counts the queued drops itself.
+  freed_bytes_ += is_queued ? 0 : FreedByDrop(chunk);
+  // A chunk that the run both puts and drops need never be stored.
+  if (const auto file = lacking_.find(drop.ref().ino()); !chunk.present && file != lacking_.end()) {
+    assert(file->second.chunks > 0 && "an entry goes with its last chunk");
+    file->second.bytes -= file->second.bytes / file->second.chunks;
+    if (--file->second.chunks == 0) {
+      lacking_.erase(file);
     }
   }
   return Status::Ok();

@@ -29,7 +29,11 @@ class SpaceBalance {
   struct Lacking {
     uint64_t chunks = 0;
     uint64_t bytes = 0;
+    uint64_t repeatable = 0;  // the new chunks among them that no later put has named again
   };
+
+  Status AddPut(const pb::Reference& put, uint64_t new_chunk_bytes);
+  Status AddDrop(const pb::Reference& drop);
 
   replication::LocalStore* store_;
   Frontier records_;

@@ -193,6 +193,26 @@ TEST_F(OneDiskFull, FullMachineDeletesTheHalfArrivedFile) {
   EXPECT_THAT(Names(kA), ElementsAre("after", "old"));
 }
 
+TEST_F(OneDiskFull, WriterDeletesAFileWhoseChunksWentAhead) {
+  Remove(kA, "video");
+  Sleep(60 * kSecond);
+  fs::Vfs* const vfs = mounts_[kA].vfs.get();
+  const auto made = nodes_.Run(vfs->CreateFile(fs::kRootIno, "film", 0644, O_WRONLY, {}));
+  ASSERT_TRUE(made.ok());
+  for (uint64_t offset = 0; offset < 48 * kMiB; offset += 8 * kMiB) {
+    const Bytes bytes = RandomBytes(8 * kMiB);
+    ASSERT_TRUE(nodes_.Run(vfs->Write(made->attr.ino, made->open.handle, offset, bytes, {})).ok());
+    Sleep(kSecond);
+  }
+  ASSERT_TRUE(nodes_.Run(vfs->Release(made->attr.ino, made->open.handle)).ok());
+  Write(kA, "later", "note");
+  Sleep(kHour / 12);
+  EXPECT_EQ(Read(kB, "later"), no_file_);
+  Remove(kA, "film");
+  Sleep(60 * kSecond);
+  EXPECT_EQ(Read(kB, "later"), "note");
+}
+
 TEST_F(OneDiskFull, WriterLocksAndSendsLittleMeanwhile) {
   EXPECT_LT(TrafficOf([&] { Sleep(kHour); }), kMiB);
   EXPECT_LT(Lock(Open(kA, "after")), kSecond);
