@@ -21,15 +21,15 @@ Task<bool> AheadSender::AwaitPeers() {
   if (!unconfirmed_.has_value()) {
     co_return true;
   }
-  const Frontier record{{unconfirmed_->epoch, unconfirmed_->counter}};
+  const Frontier record{{unconfirmed_->record.epoch, unconfirmed_->record.counter}};
   const std::function<bool()> is_confirmed = [&] {
     return shared_.progress->AllReachableHold(record);
   };
   shared_.progress->NoteUrgency();
   const bool has_arrived = co_await shared_.changed->Await(is_confirmed, kMinTransferMicros);
   if (has_arrived) {
+    max_chunks_ = NextAheadChunks(unconfirmed_->chunks, shared_.Now() - unconfirmed_->micros);
     unconfirmed_.reset();
-    chunks_ = NextAheadChunks(chunks_, shared_.Now() - sent_micros_);
   }
   co_return has_arrived;
 }
@@ -37,34 +37,25 @@ Task<bool> AheadSender::AwaitPeers() {
 // A second record follows the unconfirmed one, so that the link does not rest between them.
 Task<void> AheadSender::Run() {
   constexpr uint64_t kUsualChunkBytes = 128U << 10;
-  struct Sent {
-    std::optional<Dot> record;
-    int64_t micros = 0;
-    size_t chunks = 0;
-  };
-  Sent next;
-  size_t max_chunks = chunks_;
+  std::optional<Sent> next;
   Journal* const journal = shared_.journal;
   // While the machine is alone, records would only pile up in front of later saves.
   while (!shared_.is_closing() && shared_.progress->ReachableMembers().size() > 1 &&
          (journal->held_bytes() > 0 || unconfirmed_.has_value())) {
-    if (const uint64_t bytes = journal->held_bytes(); bytes > 0 && !next.record.has_value()) {
-      const Result<std::optional<Dot>> sent = co_await journal->SendAhead(max_chunks);
+    if (const uint64_t bytes = journal->held_bytes(); bytes > 0 && !next.has_value()) {
+      const Result<std::optional<Dot>> sent = co_await journal->SendAhead(max_chunks_);
       env::Job(shared_.jobs, kSealJob).Report(sent.status(), kRetryJobMicros);
       syncer_->SyncSoon(/*gather_micros=*/0);
       if (!sent.ok()) {
         break;
       }
-      next = {*sent, shared_.Now(), std::min<size_t>(max_chunks, bytes / kUsualChunkBytes + 1)};
+      if (sent->has_value()) {
+        next = {**sent, shared_.Now(), std::min<size_t>(max_chunks_, bytes / kUsualChunkBytes + 1)};
+      }
     }
     const bool has_arrived = co_await AwaitPeers();
     if (has_arrived) {
-      max_chunks = chunks_;
-    }
-    if (has_arrived && next.record.has_value()) {
-      unconfirmed_ = std::exchange(next.record, std::nullopt);
-      sent_micros_ = next.micros;
-      chunks_ = next.chunks;
+      unconfirmed_ = std::exchange(next, std::nullopt);
     }
   }
   is_running_ = false;

@@ -20,6 +20,12 @@ class AheadSender {
   void SendSoon();
 
  private:
+  struct Sent {
+    Dot record;
+    int64_t micros = 0;
+    size_t chunks = 0;
+  };
+
   Task<void> Run();
   // Returns whether the peers have confirmed the last record.
   Task<bool> AwaitPeers();
@@ -29,9 +35,8 @@ class AheadSender {
   env::TaskSet* const tasks_;
   std::atomic<bool> is_running_{false};
   // Only Run() uses the rest.
-  std::optional<Dot> unconfirmed_;
-  int64_t sent_micros_ = 0;
-  size_t chunks_ = 1;
+  std::optional<Sent> unconfirmed_;
+  size_t max_chunks_ = 1;  // of the next record
 };
 
 }  // namespace kvfs::journal
