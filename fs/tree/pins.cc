@@ -253,19 +253,34 @@ class Confiner {
   std::map<Ino, std::map<Bytes, const pb::Seat*>> heirs_;
 };
 
+// Returns the file that has outlived a deletion, if that is what the item notes.
+std::optional<Ino> SurvivorOf(const std::optional<Bytes>& item) {
+  pb::ConflictNote note;
+  const bool is_survival = item.has_value() && note.ParseFromString(*item) &&
+                           note.kind() == pb::ConflictNote::EDIT_AND_DELETE;
+  return is_survival ? std::optional(note.ino()) : std::nullopt;
+}
+
 // The list of conflicts shows a note until its copies are gone, and `show` also after that.
 void SaveNotes(RecordDraft* draft) {
   draft->deriver().Render();
   Workspace& workspace = draft->workspace();
   const Bytes pk = NoteItem({}).first;
   std::vector<ItemName> changed;
+  std::set<Ino> survivors;
   for (auto at = workspace.changed_items().lower_bound({pk, {}});
        at != workspace.changed_items().end() && at->first.first == pk; ++at) {
     changed.push_back(at->first);
+    if (const std::optional<Ino> survivor = SurvivorOf(at->second)) {
+      survivors.insert(*survivor);
+    }
   }
   for (const ItemName& name : changed) {
     const std::optional<Bytes>& note = workspace.ItemBefore(name);
-    if (note.has_value() && workspace.GetNote(name.second)->empty()) {
+    // A write renews a survivor's mark, which gives the note of that conflict another key.
+    const std::optional<Ino> survivor = SurvivorOf(note);
+    const bool has_moved = survivor.has_value() && survivors.contains(*survivor);
+    if (note.has_value() && !has_moved && workspace.GetNote(name.second)->empty()) {
       draft->PutNote(name.second, *note);
     }
   }

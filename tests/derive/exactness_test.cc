@@ -224,6 +224,20 @@ TEST_F(Exactness, RemovedFileKeepsItsContentAgainstOneThatWasDeletedBefore) {
   EXPECT_EQ(early().vfs().Await(LoadInode(early().client(), file))->record.size(), 4U);
 }
 
+TEST_F(Exactness, FileThatOutlivedADeletionStaysOneConflictWhenItIsWritten) {
+  base()->Write("/f", "base");
+  early()->Write("/f", "edited");
+  late()->Unlink("/f");
+  Meet();
+  for (const Bytes content : {"second", "third"}) {
+    early()->Write("/f", content);
+    Meet();
+    late()->Write("/f", content + " again");
+    Meet();
+    EXPECT_EQ(OpenKinds(), Kinds{"edit-and-delete"}) << content;
+  }
+}
+
 TEST_F(Exactness, RestoredDirectoryOutlivesItsLastFile) {
   base()->Mkdir("/d");
   early()->Write("/d/f", "work");
