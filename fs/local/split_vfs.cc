@@ -47,6 +47,15 @@ void SplitVfsImpl::NoteName(Ino parent, ByteView name) {
   paths_.shared_matches()->NoteName({parent, Bytes(name)});
 }
 
+void SplitVfsImpl::ShowInUnion(const EntryName& entry) {
+  if (const Ino heir = shared_->HeirOf(entry.parent); heir != entry.parent) {
+    kernel_.With([&](KernelCache* kernel) {
+      kernel->ForgetAttributes(heir);  // the new mtime ends its listing at once
+      kernel->ForgetName(heir, entry.name);
+    });
+  }
+}
+
 Task<Errno> SplitVfsImpl::Start(Credentials owner) {
   Errno started = co_await shadows_.Start();
   if (started.ok()) {

@@ -266,6 +266,9 @@ class SplitVfsImpl final : public SplitVfs {
 
   VfsOptions Listening(VfsOptions options);
   void NoteName(Ino parent, ByteView name);
+  // Call it after a change of a local name. If a merge has united its directory with another, the
+  // kernel applies the change only to the one that the program stands in.
+  void ShowInUnion(const EntryName& entry);
   Task<FsResult<NodeReply>> LookUpBoth(Ino parent, Bytes name, PathAttempt attempt);
   // Calls `make` with the store and the directory in which the name belongs.
   template <typename Reply, typename Call>

@@ -125,6 +125,7 @@ Task<FsResult<Reply>> SplitVfsImpl::MakeAt(Side side, EntryName entry, Call make
   KVFS_CO_ASSIGN_OR_RETURN(const Ino shadow, co_await border_.PrepareParent(entry.parent));
   auto made = co_await Shown(true, make(shadows_.vfs(), shadow));
   (void)co_await border_.Refresh(entry.parent);
+  ShowInUnion(entry);
   co_return made;
 }
 
@@ -230,7 +231,9 @@ Task<Errno> SplitVfsImpl::RemoveOn(Side side, EntryName entry, bool is_directory
     const Ino shadow = border_.LocalParent(entry.parent);
     done = co_await (shadows_.vfs()->*remove)(shadow, entry.name, attempt);
     KVFS_CO_RETURN_IF_ERROR(done);
-    co_return co_await border_.Refresh(entry.parent);
+    done = co_await border_.Refresh(entry.parent);
+    ShowInUnion(entry);
+    co_return done;
   }
   if (is_directory) {
     done = co_await RemoveShadowAt(entry.parent, entry.name);
@@ -334,6 +337,10 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
   auto renaming =
       crosses ? RenameAcross(from, to, target, mode) : RenameOn(target, from, to, mode, attempt);
   const Errno renamed = co_await renaming;
+  if (crosses || target == Side::kLocal) {
+    ShowInUnion(from);
+    ShowInUnion(to);
+  }
   if (target == Side::kShared && source.is_directory) {
     paths_.FollowSoon();
   }

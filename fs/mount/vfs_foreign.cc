@@ -95,7 +95,11 @@ std::shared_ptr<void> VfsImpl::GuardUnion(Ino parent, InodeRef dir, const Bytes&
   if (parent == dir.ino || parent == kRootIno) {
     return nullptr;
   }
-  return {nullptr, [this, dir, name](void* /*none*/) { kernel_.ForgetNameSoon(dir.ino, name); }};
+  const auto show = [this, dir, name](void* /*none*/) {
+    kernel_.ForgetAttributes(dir.ino);  // the new mtime ends its listing at once
+    kernel_.ForgetNameSoon(dir.ino, name);
+  };
+  return {nullptr, show};
 }
 
 }  // namespace kvfs::fs

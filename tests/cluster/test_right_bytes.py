@@ -156,6 +156,10 @@ class LocalFirst(OnAMount, unittest.TestCase):
                         self.assertIn(".env", names)
                         united.add(machine)
 
+    def assert_lists(self, directory, names):
+        for _ in range(3):  # so that the kernel ends up with the listing and the attributes
+            self.assertEqual(sorted(os.listdir(directory)), names.split())
+
     def test_program_that_stands_in_a_united_directory_keeps_its_local_files(self):
         self.on(1, "echo '*.env' > .kvfsignore")
         inside = {}
@@ -166,14 +170,17 @@ class LocalFirst(OnAMount, unittest.TestCase):
                 self.addCleanup(os.close, inside[machine])
         for machine, directory in inside.items():
             by_path = self.machines.path(machine, "d")
-            self.assertEqual(sorted(os.listdir(by_path)), ["1", "2", "old.env"])
+            self.assert_lists(by_path, "1 2 old.env")
             self.assertEqual(sorted(os.listdir(directory)), ["1", "2", "old.env"])
             os.close(os.open("made.env", os.O_CREAT | os.O_EXCL, dir_fd=directory))
+            self.assert_lists(by_path, "1 2 made.env old.env")
             os.rename("old.env", "new.env", src_dir_fd=directory, dst_dir_fd=directory)
-            self.assertEqual(sorted(os.listdir(by_path)), ["1", "2", "made.env", "new.env"])
+            self.assert_lists(by_path, "1 2 made.env new.env")
             os.close(os.open(f"shared{machine}", os.O_CREAT | os.O_EXCL, dir_fd=directory))
+            self.assert_lists(by_path, f"1 2 made.env new.env shared{machine}")
             os.unlink(f"shared{machine}", dir_fd=directory)
             self.machines.converge()
+            self.assert_lists(by_path, "1 2 made.env new.env")
             os.unlink("made.env", dir_fd=directory)
             self.assertEqual(self.on(machine, "ls d; cat d/new.env"), f"1\n2\nnew.env\n{machine}\n")
 
