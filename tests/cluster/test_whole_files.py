@@ -122,7 +122,8 @@ class TwoMachines(unittest.TestCase):
         before = self.machines.shell(1, "", "date -u +%FT%T.%3NZ").strip()
         commands = ("touch f", "kvfs snapshot . whole", "kvfs clone other cloned",
                     "kvfs-admin backup . ../backup --name whole",
-                    "if kvfs umount $PWD; then false; fi", "if kvfs mount --replace $PWD; then false; fi",
+                    *(f"kvfs {words} $PWD 2>&1 | grep 'is in use by'"
+                      for words in ("umount", "mount --replace", "leave")),
                     f"echo 2 > other/x; kvfs rewind other --at {before}")
         for number, command in enumerate(commands):
             with self.subTest(command):

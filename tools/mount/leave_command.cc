@@ -260,6 +260,7 @@ Status BeginDeparture(const std::string& folder, Departure* departure) {
                                    "and see `kvfs-admin leave --help`");
   }
   KVFS_ASSIGN_OR_RETURN(const auto key, OwnKeyAmongOthers(store));
+  KVFS_RETURN_IF_ERROR(CheckNoFileIsOpen(folder));  // or its writer's change would seem stuck
   const bool hands_over = key.has_value() && !key->read_only();
   const Status handed = hands_over ? HandOver(store) : Status::Ok();
   if (!departure->force) {

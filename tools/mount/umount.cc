@@ -34,6 +34,8 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr size_t kNamedHolders = 10;
+// The daemon itself uses the mount for a moment to follow a moved directory or raise an event.
+constexpr int64_t kBriefUseMillis = 1000;
 
 std::vector<Holder> HoldersAt(const std::string& mountpoint, Namespaces searched) {
   const auto mount = MountAt(ReadMounts(), mountpoint);
@@ -257,11 +259,19 @@ Status WriteBack(const std::string& data_directory, const std::string& mountpoin
       "\nTo unmount and lose these writes: kvfs umount --force " + ShellWord(mountpoint));
 }
 
+Status CheckNoFileIsOpen(const std::string& mountpoint) {
+  const auto has_no_open_file = [&] {
+    return std::ranges::all_of(HoldersAt(mountpoint, Namespaces::kAll),
+                               &Holder::is_working_directory);
+  };
+  return WaitUntil(kBriefUseMillis, has_no_open_file) ? Status::Ok()
+                                                      : Status::Busy(Busy(mountpoint));
+}
+
 Status Detach(const std::string& mountpoint) {
   [[maybe_unused]] const int left = chdir("/");
-  // The daemon itself uses the mount for a moment to follow a moved directory or raise an event.
   Status unmounted;
-  (void)WaitUntil(1000, [&] {
+  (void)WaitUntil(kBriefUseMillis, [&] {
     unmounted = UnmountOnce(mountpoint);
     return unmounted.code() != Code::kBusy;
   });

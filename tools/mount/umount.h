@@ -20,6 +20,8 @@ struct UmountOptions {
 
 // Makes the daemon commit its buffered writes. kIoError if it cannot, and its end would lose them.
 Status WriteBack(const std::string& data_directory, const std::string& mountpoint);
+// kBusy names the processes that keep files of the mount open.
+Status CheckNoFileIsOpen(const std::string& mountpoint);
 // Unmounts without waiting for the daemon, and moves this process to the root directory.
 // Fails like Umount().
 Status Detach(const std::string& mountpoint);

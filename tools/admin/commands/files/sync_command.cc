@@ -38,7 +38,7 @@ Result<admin::JournalStatus> AskForJournal(const std::string& data_directory, bo
   return response.journal();
 }
 
-// Only a command that was asked to send everything may show files that are half written.
+// Only `kvfs sync` is asked to send everything, so only it may show files that are half written.
 Status EndHolds(const std::string& data_directory) {
   ops::AdminRequest request;
   request.mutable_journal()->set_flush(true);
@@ -221,7 +221,6 @@ Result<int> SyncCommand(const SyncFlags& flags) {
 }
 
 Result<admin::JournalStatus> SendChanges(const std::string& data_directory) {
-  KVFS_RETURN_IF_ERROR(EndHolds(data_directory));
   KVFS_ASSIGN_OR_RETURN(const SyncOutcome outcome, AwaitPeers(data_directory, 0, kReconnectTime));
   return outcome.journal;
 }
