@@ -17,6 +17,8 @@ import tidy
 
 ROOT = Path(__file__).resolve().parents[2]
 WORK = ROOT / "build" / "lint"
+# Checkouts share what clang-tidy has passed, as they share the compiler's cache.
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kvfs" / "lint"
 
 
 def run(command: list[str], files: list[str]) -> list[str]:
@@ -56,7 +58,7 @@ def check(new: dict[str, sources.Language], jobs: int) -> Iterator[str]:
     yield from run(["shellcheck", "--external-sources", "--format=gcc"],
                    written_in(sources.Language.SHELL))
     yield from eslint.check(written_in(sources.Language.JAVASCRIPT), WORK)
-    yield from tidy.check(cpp, WORK, jobs)
+    yield from tidy.check(cpp, CACHE, jobs)
 
 
 def main() -> int:

@@ -1,5 +1,6 @@
 """Runs the linters on a small tree with planted faults. Exits with 77 if a linter is not installed."""
 
+import os
 import re
 import shutil
 import subprocess
@@ -43,7 +44,8 @@ class Lint(unittest.TestCase):
         """Returns the findings as (file, line, linter); the linter is empty for the list's own faults."""
         self.write("packaging/linters/old_files.txt", "".join(f"{name}\n" for name in self.old))
         done = subprocess.run([sys.executable, "-B", self.root / "packaging/linters/main.py"],
-                              capture_output=True, text=True, timeout=100)
+                              capture_output=True, text=True, timeout=100,
+                              env={**os.environ, "XDG_CACHE_HOME": str(self.root / "build")})
         found = re.findall(r"^(\S+?):(\d+):.*?(?: \(([\w-]+)\))?$", done.stdout, re.MULTILINE)
         self.assertEqual((done.returncode, done.stderr), (1 if found else 0, ""), done.stdout)
         return {(file, int(line), linter) for file, line, linter in found}
