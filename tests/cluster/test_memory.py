@@ -60,7 +60,7 @@ class Joined(unittest.TestCase):
                         for pid in harness.kvfs_pids(str(self.machines.data(machine)))]
             return max(int(status.split("RssAnon:")[1].split()[0]) for status in statuses) / 1024
 
-        eventually(lambda: self.assertLess(max(map(heap_mib, self.machines.all)), 45), seconds=180)
+        eventually(lambda: self.assertLess(max(map(heap_mib, self.machines.all)), 35), seconds=180)
 
     def test_union_of_large_directories_stays_within_the_memory(self):
         self.start("-o", "memory=64M")

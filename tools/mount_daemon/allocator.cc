@@ -20,6 +20,7 @@ extern "C" {
 [[gnu::weak]] void MallocExtension_ReleaseFreeMemory();
 [[gnu::weak]] size_t MallocExtension_GetEstimatedAllocatedSize(size_t size);
 [[gnu::weak]] int MallocExtension_GetNumericProperty(const char* property, size_t* value);
+[[gnu::weak]] int MallocExtension_SetNumericProperty(const char* property, size_t value);
 }
 // NOLINTEND(readability-identifier-naming)
 
@@ -81,6 +82,13 @@ void ReleaseWorkerCaches(env::Scheduler* scheduler, int threads) {
 }
 
 }  // namespace
+
+void LimitThreadCaches() {
+  constexpr size_t kTotalBytes = size_t{4} << 20;
+  if (MallocExtension_SetNumericProperty != nullptr) {
+    MallocExtension_SetNumericProperty("tcmalloc.max_total_thread_cache_bytes", kTotalBytes);
+  }
+}
 
 void ReleaseFreePages(env::Scheduler* scheduler, int threads) {
   constexpr size_t kLargestCachedBytes = size_t{256} << 10;

@@ -5,6 +5,9 @@
 
 namespace kvfs::tools {
 
+// Keeps the threads' caches small, since the threads of libraries never empty theirs.
+void LimitThreadCaches();
+
 // Empties the allocator's shared cache, and those of the caller and the scheduler's threads. Then
 // returns the free pages to the system.
 void ReleaseFreePages(env::Scheduler* scheduler, int threads);

@@ -752,6 +752,7 @@ class MountServiceImpl final : public MountService {
 Result<std::unique_ptr<MountService>> MountService::Start(const MountPlaces& places,
                                                           const MountOptions& options,
                                                           const Circumstances& circumstances) {
+  LimitThreadCaches();
   auto service = std::make_unique<MountServiceImpl>(places, options, circumstances);
   const Status started = service->Start();
   if (started.code() == Code::kCorruption) {
