@@ -67,7 +67,7 @@ void ReplacedDirectories::Follow(const TreeEdits& edits, std::vector<InodeRef>* 
     if (LeadsToDirectory(name)) {
       const auto former = vacant_.extract(Name(name.parent, name.name));
       if (!former.empty() && former.mapped() != name.inode.ino) {
-        Remember(name.inode.ino, former.mapped(), &predecessors_);
+        NotePredecessorLocked(name.inode.ino, former.mapped());
         has_past = true;
       }
     }
@@ -75,7 +75,19 @@ void ReplacedDirectories::Follow(const TreeEdits& edits, std::vector<InodeRef>* 
       arrivals_.push_back(name);
       to_check->push_back(name.inode);
     }
+    // The tree shows a record before it is followed. If PassOn() has looked in between, it has
+    // found neither the former file nor the use that it leaves to its name.
+    if (const auto next = successors_.find(name.parent);
+        name.inode.ino == 0 && next != successors_.end() && arrivals_.size() < kMaxReplaced) {
+      arrivals_.push_back({.parent = next->second, .name = name.name, .inode = {}});
+      to_check->push_back({next->second, next->second});
+    }
   }
+}
+
+void ReplacedDirectories::NotePredecessorLocked(Ino directory, Ino predecessor) {
+  Remember(directory, predecessor, &predecessors_);
+  Remember(predecessor, directory, &successors_);
 }
 
 Ino ReplacedDirectories::PredecessorOf(Ino directory) const {
@@ -109,7 +121,7 @@ Task<Status> ReplacedDirectories::PassOnTo(NameChange name, std::vector<InodeRef
     former.inode = {.ino = left->second, .home = left->second};
   }
   if (LeadsToDirectory(former) && former.inode != name.inode) {
-    Remember(name.inode.ino, former.inode.ino, &predecessors_);
+    NotePredecessorLocked(name.inode.ino, former.inode.ino);
   }
   if (predecessors_.contains(name.inode.ino)) {
     open->push_back(name.inode.ino);
@@ -127,6 +139,12 @@ Task<Result<std::vector<InodeRef>>> ReplacedDirectories::PassOn(const env::StopF
   std::vector<InodeRef> kept;
   std::vector<Ino> open;
   for (NameChange& name : arrivals) {
+    if (name.inode.ino == 0) {
+      KVFS_CO_ASSIGN_OR_RETURN(name.inode, co_await HolderOf(client_, name.parent, name.name));
+    }
+    if (name.inode.ino == 0) {
+      continue;
+    }
     const Status passed = co_await PassOnTo(std::move(name), &kept, &open);
     KVFS_CO_RETURN_IF_ERROR(passed);
   }

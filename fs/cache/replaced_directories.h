@@ -27,6 +27,7 @@ class ReplacedDirectories {
  private:
   using Name = std::pair<Ino, Bytes>;  // with its parent
 
+  void NotePredecessorLocked(Ino directory, Ino predecessor);
   // Returns 0 if there is none.
   Ino PredecessorOf(Ino directory) const;
   // Passes on what the name had in its parent's predecessor. Appends a file to `kept` if it is kept
@@ -39,7 +40,8 @@ class ReplacedDirectories {
   mutable std::mutex mutex_;    // guards the rest
   std::map<Name, Ino> vacant_;  // the directory that has left each name
   std::map<Ino, Ino> predecessors_;
-  std::vector<NameChange> arrivals_;
+  std::map<Ino, Ino> successors_;     // the inverse
+  std::vector<NameChange> arrivals_;  // without an inode: whatever has the name
 };
 
 }  // namespace kvfs::fs
