@@ -146,6 +146,9 @@ set_tests_properties(packaging.packages PROPERTIES
   ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
 add_test(NAME packaging.check COMMAND ${Python3_EXECUTABLE} -B ${here}/test_check.py)
 set_tests_properties(packaging.check PROPERTIES LABELS packaging TIMEOUT 300)
+add_test(NAME packaging.compiler_cache COMMAND ${Python3_EXECUTABLE} -B ${here}/test_compiler_cache.py)
+set_tests_properties(packaging.compiler_cache PROPERTIES
+  LABELS packaging TIMEOUT 600 COST 20 PROCESSORS 2 SKIP_RETURN_CODE 77)
 add_test(NAME packaging.quickstart COMMAND ${Python3_EXECUTABLE} -B ${here}/test_quickstart.py ${CMAKE_BINARY_DIR})
 set_tests_properties(packaging.quickstart PROPERTIES
   LABELS packaging TIMEOUT 600 COST 20 PROCESSORS 2 SKIP_RETURN_CODE 77)
