@@ -25,6 +25,19 @@ bool AreAllWhole(const Shared& shared) {
   });
 }
 
+// Whether a thin member may have the only copy of a chunk that an absent member still shows. A full
+// member that has lacked the chunk stops fetching it at the drop, and then seems to lack nothing.
+Result<bool> MayBeOnlyCopy(const Shared& shared, const pb::PendingDrop& drop) {
+  if (!shared.caches() || CoversAll(shared.journal->extent().floor, RecordsOf(drop))) {
+    return false;
+  }
+  const Bytes key = ReferenceKey(Table::kCached, IdOf(drop.reference()), RefOf(drop.reference()));
+  KVFS_ASSIGN_OR_RETURN(const auto stored,
+                        replication::StoreItems(shared.journal->store()).Read(key));
+  pb::CachedReference cached;
+  return stored.has_value() && cached.ParseFromString(*stored) && cached.actor() != 0;
+}
+
 }  // namespace
 
 void DropQueue::UpdateMembers() {
@@ -126,6 +139,11 @@ Task<Result<bool>> DropQueue::Process() {
           return CountOf(safe, actor) >= counter;
         };
         if (!are_all_whole && IsSurvivorKey(entries->key())) {
+          continue;
+        }
+        KVFS_CO_ASSIGN_OR_RETURN(const bool is_kept,
+                                 absent_.empty() ? false : MayBeOnlyCopy(shared_, drop));
+        if (is_kept) {  // the cache evicts it if it needs the room
           continue;
         }
         if (std::ranges::all_of(RecordsOf(drop), is_safe)) {
