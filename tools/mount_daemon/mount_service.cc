@@ -28,8 +28,6 @@
 #include "kvcore/node/local_first.h"
 #include "kvcore/node/node.h"
 #include "kvcore/ops/admin_service.h"
-#include "kvcore/ops/job_status.h"
-#include "kvcore/ops/store_admin.h"
 #include "tools/cluster/cluster_store.h"
 #include "tools/cluster/start_errors.h"
 #include "tools/common/cli/exit_code.h"
@@ -42,21 +40,11 @@
 #include "tools/common/os/process.h"
 #include "tools/common/server/admin_server.h"
 #include "tools/kvfsd/machine_watch.h"
-#include "tools/mount_daemon/admin/activity_admin.h"
-#include "tools/mount_daemon/admin/cache_admin.h"
-#include "tools/mount_daemon/admin/copy_admin.h"
-#include "tools/mount_daemon/admin/filesystem_admin.h"
-#include "tools/mount_daemon/admin/history_admin.h"
-#include "tools/mount_daemon/admin/journal_admin.h"
-#include "tools/mount_daemon/admin/largest_files_admin.h"
-#include "tools/mount_daemon/admin/vault_admin.h"
-#include "tools/mount_daemon/admin/local_admin.h"
-#include "tools/mount_daemon/admin/still_tree_admin.h"
-#include "tools/mount_daemon/admin/write_back_admin.h"
 #include "tools/mount_daemon/allocator.h"
 #include "tools/mount_daemon/content_repair.h"
 #include "tools/mount_daemon/damage_client.h"
 #include "tools/mount_daemon/local_node.h"
+#include "tools/mount_daemon/mount_admins.h"
 #include "tools/mount_daemon/mount_observation.h"
 #include "tools/mount_daemon/outage_probe.h"
 #include "tools/mount_daemon/own_node.h"
@@ -64,9 +52,6 @@
 #include "tools/mount_daemon/part_options.h"
 #include "tools/mount_daemon/pause.h"
 #include "tools/mount_daemon/rest_watch.h"
-#include "tools/mount_daemon/status_parts.h"
-#include "tools/mount_daemon/tunnel.h"
-#include "tools/mount_daemon/verify_admin.h"
 #include "tools/mount_daemon/options/daemon_options.h"
 #include "tools/mount_daemon/options/folder_mark.h"
 #include "tools/mount_daemon/options/option_words.h"
@@ -75,7 +60,6 @@
 #include "tools/mount_daemon/options/settings.h"
 #include "tools/mount_daemon/options/store_places.h"
 #include "tools/observe/pages.h"
-#include "tools/observe/process_admin.h"
 
 namespace kvfs::tools {
 namespace {
@@ -286,15 +270,6 @@ class MountServiceImpl final : public MountService {
   }
 
  private:
-  std::map<uint64_t, std::string> MachineNames() {
-    std::map<uint64_t, std::string> names;
-    if (own_node_ != nullptr) {
-      names = own_node_->cluster_node()->NodeNames();
-    }
-    names[0] = MachineName(options_);
-    return names;
-  }
-
   void LimitMemory() {
     vfs_->LimitInodes(DivideMemory(options_.memory_bytes).inodes);
     if (cluster_ != nullptr) {
@@ -421,16 +396,6 @@ class MountServiceImpl final : public MountService {
     }
   }
 
-  void RemoveUnfinishedClones() {
-    if (options_.read_only) {
-      return;
-    }
-    const Status removed = BlockingWait(copy_admin_->unfinished()->RemoveLeftovers());
-    if (!removed.ok()) {
-      spdlog::warn("{}; the next mount tries again", removed.message());
-    }
-  }
-
   Status StartMount() {
     KVFS_RETURN_IF_ERROR(WatchSignals());
     fs::FuseOptions fuse = BaseFuseOptions();
@@ -451,68 +416,19 @@ class MountServiceImpl final : public MountService {
     KVFS_RETURN_IF_ERROR(started);
     RaiseReadAhead(mount_->device_number());
 
-    status_.emplace(places_, options_, vfs_.get(), mount_->events_error());
-    admin_.RegisterStatus(&*status_);
-    if (node_ != nullptr) {
-      store_admin_.emplace(node_.get());
-      store_admin_->RegisterWith(&admin_);
-    }
-    if (own_node_ != nullptr) {
-      own_node_->RegisterWith(&admin_);
-    } else {
-      job_status_.RegisterWith(&admin_);
-    }
-    if (local_first_ != nullptr) {
-      journal_admin_.emplace(own_node_->cluster_node(), store_client(), vfs_.get());
-      journal_admin_->RegisterWith(&admin_);
-      const CacheAdmin::Parts cache{own_node_->cluster_node(), store_client(), vfs_->on_demand(),
-                                    places_.data_directory};
-      admin_.Register(ops::AdminCommand::kCache, &cache_admin_.emplace(cache));
-      admin_.Register(ops::AdminCommand::kLocal, &local_admin_.emplace(local_paths_));
-      admin_.Replace(ops::AdminCommand::kVerify,
-                     &verify_admin_.emplace(own_node_->cluster_node()->db(), &*local_node_));
-      admin_.Register(ops::AdminCommand::kPause,
-                      &pause_admin_.emplace(own_node_.get(), places_.data_directory));
-      admin_.Register(ops::AdminCommand::kVault,
-                      &vault_admin_.emplace(own_node_->cluster_node(), places_.data_directory));
-      admin_.Register(ops::AdminCommand::kTunnel,
-                      &tunnel_admin_.emplace(own_node_.get(), places_.data_directory));
-    }
-    admin_.Register(ops::AdminCommand::kActivity,
-                    &activity_admin_.emplace(env_.env().scheduler, jobs()));
-    admin_.Register(ops::AdminCommand::kWriteBack, &write_back_admin_.emplace(vfs_.get()));
-    filesystem_admin_.emplace(node_.get(), store_client(), env_.env(), vfs_.get(),
-                              store_admin_.has_value() ? &*store_admin_ : nullptr,
-                              options_.fuse.ids);
-    filesystem_admin_->set_local_paths(local_paths_);
-    filesystem_admin_->RegisterWith(&admin_);
-    admin_.Register(ops::AdminCommand::kLargestFiles,
-                    &largest_files_admin_.emplace(store_client(), vfs_.get()));
-    copy_admin_.emplace(store_client(), env_.env(), vfs_.get(), ToVfsOptions(options_),
-                        places_.data_directory);
-    RemoveUnfinishedClones();
-    copy_admin_->RegisterWith(&admin_);
-    fs::LocalHistory* const local_history =
-        local_paths_ != nullptr ? local_paths_->history() : nullptr;
-    const StillTreeAdmin::Parts still{store_client(), env_.env(), copy_admin_->copies(),
-                                      local_history};
-    admin_.Register(ops::AdminCommand::kStillTree,
-                    &still_tree_admin_.emplace(still, options_.fuse.ids));
-    const HistoryAdmin::Parts history{
-        .history = vfs_->history(),
-        .client = store_client(),
-        .machines = [this] { return MachineNames(); },
-        .user = {.uid = geteuid() == 0 ? 0 : options_.fuse.ids.user.ToStored(geteuid()),
-                 .gid = options_.fuse.ids.group.ToStored(getegid())},
-        .is_read_only = options_.read_only,
-        .path_mover = local_paths_ != nullptr ? local_paths_->path_mover() : nullptr,
-        .local = local_history};
-    admin_.Register(ops::AdminCommand::kHistory, &history_admin_.emplace(history));
-    observation_.emplace(mount_.get(), vfs_.get());
-    observation_->RegisterWith(&admin_);
-    process_admin_.emplace("kvfs", ShownOptions(places_, options_));
-    process_admin_->AddSetting(slow_log_.Setting());
-    process_admin_->RegisterWith(&admin_);
+    const MountAdmins::Parts parts{.places = &places_,
+                                   .options = &options_,
+                                   .env = env_.env(),
+                                   .jobs = jobs(),
+                                   .slow_log = &slow_log_,
+                                   .client = store_client(),
+                                   .vfs = vfs_.get(),
+                                   .mount = mount_.get(),
+                                   .standalone = node_.get(),
+                                   .member = own_node_.get(),
+                                   .local_node = local_node_.has_value() ? &*local_node_ : nullptr,
+                                   .local_paths = local_paths_};
+    admins_.emplace(parts, &admin_);
     KVFS_ASSIGN_OR_RETURN(admin_server_, AdminServer::Start(places_.data_directory, &admin_));
     if (!options_.http.empty()) {
       KVFS_ASSIGN_OR_RETURN(http_, HttpServer::Start(options_.http, false,
@@ -625,16 +541,8 @@ class MountServiceImpl final : public MountService {
       outage_.reset();
     }
     http_.reset();
-    if (cache_admin_.has_value()) {
-      vfs_->on_demand()->Interrupt();
-      local_paths_->Interrupt();
-    }
-    if (copy_admin_.has_value()) {
-      history_admin_->Cancel();
-      copy_admin_->Cancel();  // the next waits for all that is being answered
-    }
-    if (activity_admin_.has_value()) {
-      activity_admin_->Interrupt();
+    if (admins_.has_value()) {
+      admins_->Interrupt();
     }
     admin_server_.reset();
     if (mount_ != nullptr) {
@@ -708,7 +616,6 @@ class MountServiceImpl final : public MountService {
   std::atomic<bool> has_started_{false};
   env::posix::PosixEnv env_;
   env::JobBoard own_jobs_;  // unless the process runs a node, which has one
-  ops::JobStatus job_status_{&own_jobs_};
   SlowLog slow_log_;
   RestWatch rest_;
   std::unique_ptr<node::Node> node_;       // one of the two
@@ -722,24 +629,7 @@ class MountServiceImpl final : public MountService {
   fs::LocalPaths* local_paths_ = nullptr;  // of a local-first vfs_
   std::unique_ptr<fs::FuseMount> mount_;
   std::optional<OutageProbe> outage_;  // only with --peers
-  std::optional<StatusParts> status_;
-  std::optional<ops::StoreAdmin> store_admin_;
-  std::optional<FilesystemAdmin> filesystem_admin_;
-  std::optional<JournalAdmin> journal_admin_;
-  std::optional<PauseAdmin> pause_admin_;
-  std::optional<VaultAdmin> vault_admin_;
-  std::optional<TunnelAdmin> tunnel_admin_;
-  std::optional<ActivityAdmin> activity_admin_;
-  std::optional<WriteBackAdmin> write_back_admin_;
-  std::optional<CacheAdmin> cache_admin_;
-  std::optional<LocalAdmin> local_admin_;
-  std::optional<VerifyAdmin> verify_admin_;
-  std::optional<CopyAdmin> copy_admin_;
-  std::optional<StillTreeAdmin> still_tree_admin_;
-  std::optional<HistoryAdmin> history_admin_;
-  std::optional<LargestFilesAdmin> largest_files_admin_;
-  std::optional<MountObservation> observation_;
-  std::optional<ProcessAdmin> process_admin_;
+  std::optional<MountAdmins> admins_;
   ops::AdminService admin_;
   std::unique_ptr<AdminServer> admin_server_;
   std::unique_ptr<HttpServer> http_;  // null: not asked for
