@@ -119,6 +119,7 @@ class Replicator {
 
   const Shared& shared() const { return shared_; }
   const ReferenceKeeper& keeper() const { return keeper_; }
+  const DropQueue& drops() const { return drops_; }
   InlineFetcher* inline_fetcher() { return &inline_fetcher_; }
   Trunk* trunk() { return &trunk_; }
   JournalStream* stream() { return &stream_; }
@@ -226,7 +227,7 @@ class Replicator {
   Pruner pruner_{shared_, std::bind_front(&Replicator::DispensableForVaults, this)};
   InlineFetcher inline_fetcher_{shared_, [this] { return NewActor(); }};
   ReferenceKeeper keeper_{shared_, &chunk_fetcher_, &inline_fetcher_};
-  DropQueue drops_{shared_, &keeper_};
+  DropQueue drops_{shared_, &keeper_, cache_.full_members()};
   Throttle throttle_;
   LagMeter lag_{shared_};
   JobIndex job_index_{shared_};

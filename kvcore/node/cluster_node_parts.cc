@@ -100,6 +100,9 @@ void ClusterNode::CreateReplica() {
 void ClusterNode::CreateChunkHome() {
   replication::ChunkHomeOptions chunks = options_.chunks;
   chunks.on_damage = [this](const replication::ChunkId& id) { scrubber_.Report(id); };
+  chunks.is_drop_queued = [this](const replication::ChunkId& id, const replication::ChunkRef& ref) {
+    return journal_->drops().Contains(id, ref);
+  };
   chunks_ = std::make_unique<replication::ChunkHome>(identity_.storage_epochs.back(), &store_,
                                                      dots_.get(), env_.scheduler, chunks);
   replication::ChunkHintsOptions hints;

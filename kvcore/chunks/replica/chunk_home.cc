@@ -161,7 +161,12 @@ Task<Result<pb::PutChunkReply>> ChunkHome::Put(pb::PutChunkRequest request,
     change.puts = refs;
     const Result<uint64_t> counter = co_await dots_->Take(1);  // under the lock, for Mark()
     planned = counter.status();
+    const Result<bool> is_wanted =
+        request.is_dropped() ? options_.is_drop_queued(change.id, refs.front()) : true;
     if (planned.ok()) {
+      planned = is_wanted.status();
+    }
+    if (planned.ok() && *is_wanted) {
       const versioning::Dot own{storage_epoch_, *counter};
       planned = PlanPut(stamp, record.value_or(own), &change, &writes);
     }

@@ -35,6 +35,9 @@ struct ChunkHomeOptions {
   // Told of chunks that are referred to here and whose bytes cannot be read, or are not there, when
   // somebody asks for them. Must not wait. May be empty.
   std::function<void(const ChunkId&)> on_damage{};
+  // Whether the journal has yet to carry out its drop of the reference. Must not wait.
+  std::function<Result<bool>(const ChunkId&, const ChunkRef&)> is_drop_queued =
+      [](const ChunkId&, const ChunkRef&) { return false; };
 };
 
 // Adds writes of its own to each batch that puts or drops references, with the chunk locked.

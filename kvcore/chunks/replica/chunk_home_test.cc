@@ -63,6 +63,21 @@ TEST_F(ChunkHomeTest, BytesStayAsLongAsAReference) {
   EXPECT_EQ(store_.staged(), 0);
 }
 
+TEST_F(ChunkHomeTest, DroppedReferenceIsPutOnlyWhileItsDropIsQueued) {
+  bool is_queued = false;
+  ChunkHomeOptions options;
+  options.is_drop_queued = [&](const ChunkId&, const ChunkRef&) { return is_queued; };
+  ChunkHome home(7, &store_, dots_.get(), &env_, options);
+  pb::PutChunkRequest request = PutRequest(1, 1);
+  request.set_is_dropped(true);
+  EXPECT_TRUE(env_.Await(home.Put(request))->stored());
+  EXPECT_FALSE(IsThere());
+  EXPECT_EQ(store_.staged(), 0);
+  is_queued = true;
+  EXPECT_TRUE(env_.Await(home.Put(request))->stored());
+  EXPECT_TRUE(IsThere());
+}
+
 TEST_F(ChunkHomeTest, DamageIsToldAndMended) {
   std::vector<ChunkId> told;
   ChunkHomeOptions options;

@@ -4,10 +4,8 @@
 #include <map>
 #include <set>
 
-#include "kvcore/journal/log/entry_check.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/model/pk_items.h"
-#include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
 namespace {
@@ -48,6 +46,15 @@ std::vector<Evictor::File> OrderVictims(std::set<AgedFile> by_age, const ReusedF
   }
   std::ranges::reverse(order);
   return order;
+}
+
+std::vector<client::ChunkDrop> ChunksOf(const std::vector<CacheEntry>& entries) {
+  std::vector<client::ChunkDrop> chunks;
+  chunks.reserve(entries.size());
+  for (const CacheEntry& entry : entries) {
+    chunks.push_back({entry.id, entry.ref});
+  }
+  return chunks;
 }
 
 }  // namespace
@@ -102,35 +109,9 @@ Task<Result<Evictor::Survey>> Evictor::TakeSurvey(uint64_t protected_bytes) {
   co_return survey;
 }
 
-// A full member can have a record without its chunks, so it must confirm each reference.
-Task<Status> Evictor::Confirm(const std::vector<CacheEntry>* entries) {
-  const Frontier sent = parts_.full->Records();
-  replication::StoreItems items(shared_.journal->store());
-  FullMembers::Puts puts;
-  for (const CacheEntry& entry : *entries) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto queued,
-                             items.Read(ReferenceKey(Table::kDrop, entry.id, entry.ref)));
-    if (queued.has_value()) {
-      KVFS_CO_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*queued));
-      // A full member may have carried this drop out, and a put would bring the chunk back.
-      if (CountOf(sent, drop.actor()) >= drop.counter()) {
-        continue;
-      }
-    }
-    KVFS_CO_ASSIGN_OR_RETURN(const auto stored,
-                             items.Read(replication::ChunkRefKey(entry.id, entry.ref)));
-    if (stored.has_value()) {
-      KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState stamp, replication::StampOf(*stored));
-      *puts.emplace_back(BarePut(entry.id, entry.ref)).mutable_stamp() =
-          replication::ToProto(stamp);
-    }
-  }
-  co_return co_await parts_.full->Confirm(&puts);
-}
-
 Task<Result<uint64_t>> Evictor::EvictBatch(std::vector<CacheEntry> entries, Held held) {
   const auto members = shared_.members->Get();
-  const Status confirmed = co_await Confirm(&entries);
+  const Status confirmed = co_await parts_.full->HandOver(ChunksOf(entries));
   KVFS_CO_RETURN_IF_ERROR(confirmed);
   uint64_t evicted = 0;
   std::vector<CacheEntry> unconfirmed;
@@ -233,7 +214,7 @@ Result<std::set<Evictor::File>> Evictor::SharersOf(const std::vector<File>& file
 Task<Status> Evictor::HandBack() {
   for (CacheIndex::Cursor cursor(shared_.journal->store()); cursor.HasMore();) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
-    const Status confirmed = co_await Confirm(&entries);
+    const Status confirmed = co_await parts_.full->HandOver(ChunksOf(entries));
     KVFS_CO_RETURN_IF_ERROR(confirmed);
   }
   co_return Status::Ok();

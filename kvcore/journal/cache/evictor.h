@@ -40,7 +40,6 @@ class Evictor {
 
  private:
   // Leaves out the references that the full members know to be dropped.
-  Task<Status> Confirm(const std::vector<CacheEntry>* entries);
   Task<Result<uint64_t>> EvictBatch(std::vector<CacheEntry> entries, Held held);
 
   const Shared shared_;

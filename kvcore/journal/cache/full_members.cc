@@ -4,6 +4,10 @@
 
 #include "kvcore/base/hash.h"
 #include "kvcore/chunks/replica/chunk_hints.h"
+#include "kvcore/journal/log/entry_check.h"
+#include "kvcore/journal/log/keys.h"
+#include "kvcore/model/pk_items.h"
+#include "kvcore/model/store_items.h"
 
 namespace kvfs::journal {
 namespace {
@@ -202,6 +206,39 @@ Task<Status> FullMembers::Confirm(const Puts* puts) {
     co_return Status::Ok();
   }
   co_return worst.ok() ? LackedBy(lacking) : worst;
+}
+
+Result<bool> FullMembers::IsKnownAsDropped(const client::ChunkDrop& chunk) const {
+  const Bytes key = ReferenceKey(Table::kDrop, chunk.id, chunk.ref);
+  KVFS_ASSIGN_OR_RETURN(const auto queued,
+                        replication::StoreItems(shared_.journal->store()).Read(key));
+  if (!queued.has_value()) {
+    return false;
+  }
+  KVFS_ASSIGN_OR_RETURN(const pb::PendingDrop drop, ParseDrop(*queued));
+  return std::ranges::all_of(Reachable(), [&](env::NodeId node) {
+    return CountOf(shared_.progress->OfPeer(node, Stage::kDurable), drop.actor()) >= drop.counter();
+  });
+}
+
+// A full member can have a record without its chunks, so it must confirm each reference. That
+// includes a dropped one: the member never fetches it, but an absent one may still build on it.
+Task<Status> FullMembers::HandOver(std::vector<client::ChunkDrop> chunks) {
+  replication::StoreItems items(shared_.journal->store());
+  Puts puts;
+  for (const client::ChunkDrop& chunk : chunks) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto stored,
+                             items.Read(replication::ChunkRefKey(chunk.id, chunk.ref)));
+    if (!stored.has_value()) {
+      continue;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const replication::PkState stamp, replication::StampOf(*stored));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_dropped, IsKnownAsDropped(chunk));
+    replication::pb::PutChunkRequest& put = puts.emplace_back(BarePut(chunk.id, chunk.ref));
+    *put.mutable_stamp() = replication::ToProto(stamp);
+    put.set_is_dropped(is_dropped);
+  }
+  co_return co_await Confirm(&puts);
 }
 
 }  // namespace kvfs::journal

@@ -27,11 +27,15 @@ class FullMembers {
   // Makes the references durable on two full members, or on one if only one takes them. Sends the
   // bytes that they lack. Fails like Read() if this node lacks them too.
   Task<Status> Confirm(const Puts* puts);
+  // Confirms those of the references that this node holds, so that it may give them up.
+  Task<Status> HandOver(std::vector<client::ChunkDrop> chunks);
 
  private:
   // These two read the first `size` bytes, or all for 0. Only a whole chunk is verified.
   Task<Result<Bytes>> ReadAny(replication::ChunkId id, uint32_t size);
   Task<Result<Bytes>> ReadAt(env::NodeId node, replication::ChunkId id, uint32_t size);
+  // Whether the reference has a queued drop whose record all reachable full members have.
+  Result<bool> IsKnownAsDropped(const client::ChunkDrop& chunk) const;
   Task<Status> ConfirmAt(env::NodeId node, const Puts* puts);
   Task<Status> Upload(env::NodeId node, replication::pb::PutChunkRequest put);
   // Returns the error for a chunk that so many full members lack.

@@ -25,19 +25,6 @@ bool AreAllWhole(const Shared& shared) {
   });
 }
 
-// Whether a thin member may have the only copy of a chunk that an absent member still shows. A full
-// member that has lacked the chunk stops fetching it at the drop, and then seems to lack nothing.
-Result<bool> MayBeOnlyCopy(const Shared& shared, const pb::PendingDrop& drop) {
-  if (!shared.caches() || CoversAll(shared.journal->extent().floor, RecordsOf(drop))) {
-    return false;
-  }
-  const Bytes key = ReferenceKey(Table::kCached, IdOf(drop.reference()), RefOf(drop.reference()));
-  KVFS_ASSIGN_OR_RETURN(const auto stored,
-                        replication::StoreItems(shared.journal->store()).Read(key));
-  pb::CachedReference cached;
-  return stored.has_value() && cached.ParseFromString(*stored) && cached.actor() != 0;
-}
-
 }  // namespace
 
 void DropQueue::UpdateMembers() {
@@ -88,6 +75,33 @@ bool DropQueue::HasHandedOver() {
   });
 }
 
+// A full member does not fetch a chunk once it has its drop, and then seems to lack nothing.
+bool DropQueue::MayBeOnlyCopy(const pb::PendingDrop& drop) const {
+  return !CoversAll(shared_.journal->extent().floor, RecordsOf(drop)) &&
+         CountOf(full_->Records(), drop.actor()) >= drop.counter();
+}
+
+Task<Status> DropQueue::HandOverOnlyCopies(std::vector<Due>* due) {
+  if (!shared_.caches() || absent_.empty()) {
+    co_return Status::Ok();
+  }
+  const auto doubtful = std::ranges::stable_partition(
+      *due, [this](const Due& one) { return !MayBeOnlyCopy(one.drop); });
+  if (doubtful.empty() || full_->Reachable().empty()) {  // the return of one starts a new pass
+    due->erase(doubtful.begin(), doubtful.end());
+    co_return Status::Ok();
+  }
+  std::vector<client::ChunkDrop> chunks;
+  for (const Due& one : doubtful) {
+    chunks.push_back({IdOf(one.drop.reference()), RefOf(one.drop.reference())});
+  }
+  Status handed = co_await full_->HandOver(std::move(chunks));
+  if (!handed.ok()) {
+    due->erase(doubtful.begin(), doubtful.end());
+  }
+  co_return handed;
+}
+
 DropView DropQueue::TakeView() const {
   const Progress& progress = *shared_.progress;
   DropView view{.durable = progress.Own(Stage::kDurable),
@@ -128,8 +142,9 @@ Task<Result<bool>> DropQueue::Process() {
   const bool are_all_whole = AreAllWhole(shared_);
   bool has_dropped = false;
   bool is_idle = true;
+  Status handed;  // a failure holds up no other drop
   for (Bytes next = prefix; !next.empty() && !shared_.is_closing();) {
-    std::vector<std::pair<Bytes, Dot>> due;
+    std::vector<Due> due;
     {
       const auto entries = shared_.journal->store()->Scan(next, replication::PrefixEnd(prefix));
       for (size_t i = 0; i < kDropPageEntries && entries->Valid(); ++i, entries->Next()) {
@@ -141,13 +156,8 @@ Task<Result<bool>> DropQueue::Process() {
         if (!are_all_whole && IsSurvivorKey(entries->key())) {
           continue;
         }
-        KVFS_CO_ASSIGN_OR_RETURN(const bool is_kept,
-                                 absent_.empty() ? false : MayBeOnlyCopy(shared_, drop));
-        if (is_kept) {  // the cache evicts it if it needs the room
-          continue;
-        }
         if (std::ranges::all_of(RecordsOf(drop), is_safe)) {
-          due.emplace_back(entries->key(), Dot{drop.actor(), drop.counter()});
+          due.push_back({.key = Bytes(entries->key()), .drop = drop});
         } else {
           is_idle = is_idle && settled_.has_value();
         }
@@ -155,13 +165,16 @@ Task<Result<bool>> DropQueue::Process() {
       KVFS_CO_RETURN_IF_ERROR(entries->status());
       next = entries->Valid() ? Bytes(entries->key()) : Bytes();
     }
-    for (auto& [key, record] : due) {
+    env::KeepWorst(&handed, co_await HandOverOnlyCopies(&due));
+    for (auto& [key, drop] : due) {
+      const Dot record{drop.actor(), drop.counter()};
       const auto guard = co_await shared_.journal->LockWrites();
       const Status dropped = co_await DropLocked(std::move(key), record);
       KVFS_CO_RETURN_IF_ERROR(dropped);
       has_dropped = true;
     }
   }
+  KVFS_CO_RETURN_IF_ERROR(handed);
   if (is_idle) {
     idle_at_ = count;
   }

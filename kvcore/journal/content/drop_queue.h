@@ -6,6 +6,7 @@
 #include <atomic>
 #include <optional>
 
+#include "kvcore/journal/cache/full_members.h"
 #include "kvcore/journal/content/drop_rule.h"
 #include "kvcore/journal/content/reference_keeper.h"
 #include "kvcore/journal/content/unshared_chunks.h"
@@ -14,8 +15,8 @@ namespace kvfs::journal {
 
 class DropQueue {
  public:
-  DropQueue(const Shared& shared, const ReferenceKeeper* keeper)
-      : shared_(shared), keeper_(keeper) {}
+  DropQueue(const Shared& shared, const ReferenceKeeper* keeper, FullMembers* full)
+      : shared_(shared), keeper_(keeper), full_(full) {}
 
   // Goes through the queue once, and returns whether it dropped anything. Fails with kUnavailable
   // until all members have been in contact since the conversion.
@@ -28,9 +29,18 @@ class DropQueue {
   void Release();
 
  private:
+  struct Due {
+    Bytes key;
+    pb::PendingDrop drop;
+  };
+
   void UpdateMembers();
   // Whether a full member has the content of all records that may have left this thin one.
   bool HasHandedOver();
+  // Whether a thin member may have the only copy of a chunk that an absent member still shows.
+  bool MayBeOnlyCopy(const pb::PendingDrop& drop) const;
+  // Gives such chunks to a full member. Those that none takes are removed from `due`.
+  Task<Status> HandOverOnlyCopies(std::vector<Due>* due);
   DropView TakeView() const;
   // Carries out the drops that UnsharedChunks finds.
   Task<Status> DropUnshared();
@@ -40,6 +50,7 @@ class DropQueue {
 
   const Shared shared_;
   const ReferenceKeeper* const keeper_;
+  FullMembers* const full_;
   UnsharedChunks unshared_{shared_};
   std::atomic<int> holds_{0};
   std::atomic<bool> was_held_up_{false};

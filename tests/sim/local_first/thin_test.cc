@@ -74,33 +74,72 @@ TEST_F(Thin, ServerThatIsAloneFreesOnlyWhatNeverLeft) {
   EXPECT_TRUE(Has(kA, 's')) << "a laptop may have renamed it";
 }
 
-TEST_F(Thin, LaptopKeepsTheChunkThatTheServerCouldNotGet) {
-  const Bytes chunk = Chunks("x");
-  const Bytes key = replication::ChunkDataKey(Sha256(chunk));
-  const auto store_on_laptop = [&](replication::StoreWrite::Kind kind) {
-    std::vector<replication::StoreWrite> writes{{.kind = kind, .key = key, .large = chunk}};
+// All machines show the version "xa" of a file, but only B has the chunk x. B is offline.
+class ThinOnlyCopy : public Thin {
+ protected:
+  void SetUp() override {
+    GoOffline(kB);
+    Publish(kB, "f", "xa");
+    StoreOnB(replication::StoreWrite::Kind::kDeleteLarge);  // as if its disk misread it
+    bus().MendAll();
+    ASSERT_TRUE(Within(60 * kSecond, [&] { return Has(kA, 'a') && !Names(kC).empty(); }));
+    GoOffline(kB);
+    StoreOnB(replication::StoreWrite::Kind::kPutLarge);
+    ASSERT_FALSE(Has(kA, 'x'));
+  }
+
+  void StoreOnB(replication::StoreWrite::Kind kind) {
+    const Bytes chunk = Chunks("x");
+    std::vector<replication::StoreWrite> writes{
+        {.kind = kind, .key = replication::ChunkDataKey(Sha256(chunk)), .large = chunk}};
     ASSERT_TRUE(nodes_.node(kB)->store()->Apply(std::move(writes), {}).ok());
-  };
-  GoOffline(kB);
-  Publish(kB, "f", "xa");
-  store_on_laptop(replication::StoreWrite::Kind::kDeleteLarge);  // as if its disk misread it
-  bus().MendAll();
-  ASSERT_TRUE(Within(60 * kSecond, [&] { return Has(kA, 'a') && !Names(kA).empty(); }));
-  GoOffline(kB);
-  store_on_laptop(replication::StoreWrite::Kind::kPutLarge);
-  ASSERT_FALSE(Has(kA, 'x'));
+  }
+  // Returns what the server's files hold once all machines have met.
+  std::set<Bytes> ContentsAfterHealing() {
+    Heal();
+    Sleep(kHour / 12);
+    std::set<Bytes> contents;
+    for (const std::string& name : Names(kA)) {
+      contents.insert(Read(kA, name));
+    }
+    return contents;
+  }
+  // C builds on x while it is absent, and the server learns from B that x is replaced.
+  void ReplaceWhileCBuildsOnIt() {
+    GoOffline(kC);
+    ASSERT_EQ(Try(kC, &SimFiles::WriteAt, "f", kChunkBytes, Chunks("b")), 0);
+    ASSERT_EQ(Try(kB, &SimFiles::WriteAt, "f", 0U, Chunks("y")), 0);
+    bus().MendAll();
+    Isolate(kC);
+    Sleep(kHour / 12);
+    ASSERT_EQ(Read(kA, "f"), Chunks("ya"));
+  }
+};
+
+TEST_F(ThinOnlyCopy, LaptopKeepsTheChunkThatTheServerCouldNotGet) {
   ASSERT_EQ(Try(kA, &SimFiles::WriteAt, "f", kChunkBytes, Chunks("b")), 0);
   Publish(kB, "f", "y");
   Sleep(kHour / 12);
   EXPECT_TRUE(Has(kB, 'x'));
+  EXPECT_TRUE(ContentsAfterHealing().contains(Chunks("xb")));
+}
 
-  Heal();
+TEST_F(ThinOnlyCopy, ReplacedChunkGoesToTheServerBeforeTheLaptopFreesIt) {
+  ReplaceWhileCBuildsOnIt();
+  EXPECT_TRUE(EvictAll(kB));
+  EXPECT_FALSE(Has(kB, 'x'));
+  EXPECT_TRUE(ContentsAfterHealing().contains(Chunks("xb")));
+}
+
+TEST_F(Thin, PinnedFileKeepsNoOldVersionsForAnAbsentMachine) {
+  MakeDirectory(kB, "work");
+  PinDirectory(kB, "work");
+  Publish(kB, "work/f", "a");
+  SwitchOff(kC);
+  Publish(kB, "work/f", "b");
   Sleep(kHour / 12);
-  std::set<Bytes> contents;
-  for (const std::string& name : Names(kA)) {
-    contents.insert(Read(kA, name));
-  }
-  EXPECT_TRUE(contents.contains(Chunks("xb")));
+  EXPECT_FALSE(Has(kB, 'a'));
+  EXPECT_TRUE(Has(kA, 'a'));
 }
 
 TEST_F(Thin, FirstByteTakesOneRoundTripAndOfflineFailsAtOnce) {
