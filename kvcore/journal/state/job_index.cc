@@ -5,6 +5,12 @@
 #include "kvcore/model/pk_items.h"
 
 namespace kvfs::journal {
+namespace {
+
+// For this long after it is due, a job is left to the process that has created it.
+constexpr int64_t kHeadStartMillis = 30'000;
+
+}  // namespace
 
 // A job may forget things once its record is settled: no concurrent change can arrive any more.
 Result<std::vector<client::WorkItem>> JobIndex::Due(
@@ -42,7 +48,18 @@ Result<std::vector<client::WorkItem>> JobIndex::Runnable(int64_t now_millis, uin
     after = last_set_aside_;
     read_until_ = INT64_MAX;
   }
-  return Due(now_millis, limit, after);
+  KVFS_ASSIGN_OR_RETURN(std::vector<client::WorkItem> jobs, Due(now_millis, limit, after));
+  // If all members ran a job at once, each would also have to apply the records of all the others.
+  // A full disk cannot wait.
+  if (shared_.progress->ReachesAll() && !shared_.progress->IsAnyFull()) {
+    const auto is_left_to_author = [&](const client::WorkItem& job) {
+      return job.dot.epoch != shared_.journal->actor() &&
+             job.key.due_millis > now_millis - kHeadStartMillis;
+    };
+    jobs.erase(std::ranges::find_if(jobs, is_left_to_author),
+               jobs.end());  // SetAside() needs no gaps
+  }
+  return jobs;
 }
 
 bool JobIndex::SetAside(const client::WorkItem& job) {

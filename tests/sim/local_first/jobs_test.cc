@@ -1,4 +1,4 @@
-// What the background jobs report when they get stuck.
+// Which machine runs a stored job, and what the background jobs report when they get stuck.
 #include "tests/sim/local_first/machines_test_support.h"
 
 namespace kvfs::sim {
@@ -49,6 +49,38 @@ TEST_F(StuckJobs, FreeingSpaceIsNotBlockedOffline) {
   EXPECT_FALSE(mounts_[kA].client->local_replica()->HasChunk(Sha256(Chunks("a"))));
   Heal();
   ExpectNoneStuck();
+}
+
+class Forgetting : public Household {
+ protected:
+  Forgetting() {
+    MakeDirectory(kA, "d");
+    Write(kA, "f", Chunks("a"));
+    Sleep(kHour / 12);
+    Remove(kA, "f");
+    EXPECT_EQ(Try(kA, &SimFiles::RemoveDirectory, std::string("d")), 0);
+    Sleep(5 * kSecond);
+  }
+
+  uint64_t RecordsBy(size_t machine) {
+    const journal::Journal& journal = *JournalOf(machine).shared().journal;
+    return journal::CountOf(journal.extent().applied, journal.actor());
+  }
+};
+
+TEST_F(Forgetting, IsLeftToTheMachineThatHasDeleted) {
+  const uint64_t before = RecordsBy(kB) + RecordsBy(kC);
+  ASSERT_GT(CountKeys(kB, journal::Table::kTreeJob), 0U);
+  Sleep(kHour);
+  EXPECT_EQ(CountKeys(kB, journal::Table::kTreeJob), 0U);
+  EXPECT_EQ(CopiesOf('a'), 0U);
+  EXPECT_EQ(RecordsBy(kB) + RecordsBy(kC), before);
+}
+
+TEST_F(Forgetting, PassesToAnotherMachineIfThatOneHasNoMount) {
+  nodes_.Run(mounts_[kA].Stop());
+  Sleep(kHour / 6);
+  EXPECT_EQ(CopiesOf('a'), 0U);
 }
 
 }  // namespace
