@@ -83,10 +83,12 @@ void ReleaseWorkerCaches(env::Scheduler* scheduler, int threads) {
 
 }  // namespace
 
-void LimitThreadCaches() {
-  constexpr size_t kTotalBytes = size_t{4} << 20;
+void AllowLargeThreadCaches(bool is_allowed) {
+  constexpr size_t kLargeBytes = size_t{16} << 20;  // of all threads together
+  constexpr size_t kSmallBytes = size_t{512} << 10;
   if (MallocExtension_SetNumericProperty != nullptr) {
-    MallocExtension_SetNumericProperty("tcmalloc.max_total_thread_cache_bytes", kTotalBytes);
+    MallocExtension_SetNumericProperty("tcmalloc.max_total_thread_cache_bytes",
+                                       is_allowed ? kLargeBytes : kSmallBytes);
   }
 }
 

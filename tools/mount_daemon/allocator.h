@@ -5,8 +5,9 @@
 
 namespace kvfs::tools {
 
-// Keeps the threads' caches small, since the threads of libraries never empty theirs.
-void LimitThreadCaches();
+// Small caches for the threads slow a busy mount down. Large ones cost memory at rest,
+// since the threads of libraries never empty theirs.
+void AllowLargeThreadCaches(bool is_allowed);
 
 // Empties the allocator's shared cache, and those of the caller and the scheduler's threads. Then
 // returns the free pages to the system.

@@ -286,6 +286,7 @@ class MountServiceImpl final : public MountService {
     }
     const bool is_due = rest_.IsDue(env_.env().clock->MonotonicMicros(), work);
     AllowHugePages(!rest_.IsResting(work));
+    AllowLargeThreadCaches(!rest_.IsResting(work));
     if (is_due) {
       vfs_->ReleaseMemory();
       for (engine::Db* const store : stores) {
@@ -642,7 +643,6 @@ class MountServiceImpl final : public MountService {
 Result<std::unique_ptr<MountService>> MountService::Start(const MountPlaces& places,
                                                           const MountOptions& options,
                                                           const Circumstances& circumstances) {
-  LimitThreadCaches();
   auto service = std::make_unique<MountServiceImpl>(places, options, circumstances);
   const Status started = service->Start();
   if (started.code() == Code::kCorruption) {
