@@ -15,9 +15,9 @@ from joined_machines import JoinedMachines, eventually
 class SteadyWriter:
     """Overwrites a file, and goes on writing until the end of the `with` block."""
 
-    def __init__(self, path):
+    def __init__(self, path, mode="wb"):
         self.times = [time.monotonic()]
-        self.file = path.open("wb", buffering=0)
+        self.file = path.open(mode, buffering=0)
         self.stop = threading.Event()
         self.thread = threading.Thread(target=self.write)
 
@@ -140,6 +140,29 @@ class TwoMachines(unittest.TestCase):
         copies = [self.machines.path(machine, ".snapshots/whole/f").read_bytes() for machine in (1, 2)]
         self.assertRegex(copies[0], b"^(new)+$")
         self.assertEqual(copies[1], copies[0])
+
+    def test_backup_and_vault_have_what_the_other_machine_shows(self):
+        self.here.write_bytes(b"old")
+        self.assert_arrives(b"old")
+        top = self.machines.base
+        (top / "disk").mkdir()
+        self.machines.shell(1, "", f"kvfs vault add --phrase-file {top}/phrase {top}/disk/vault .")
+        with SteadyWriter(self.here) as writer:
+            self.machines.shell(1, "", f"kvfs-admin backup . {top}/backup; kvfs vault check .; mkdir later;"
+                                f"kvfs recover {top}/disk/vault {top}/recovered < {top}/phrase")
+            harness.wait_for("the later change", self.machines.path(2, "later").exists)
+            shown = self.there.read_bytes()
+            has_paused = writer.may_have_paused()  # as on a busy machine
+        self.machines.shell(1, "", f"kvfs-admin restore {top}/backup {top}/restored")
+        copies = [shown, *((top / name / "f").read_bytes() for name in ("restored", "recovered"))]
+        if not has_paused:
+            self.assertEqual(copies, [b"old"] * 3)
+
+    def test_file_that_is_not_emptied_shows_as_it_is_written(self):
+        self.here.write_bytes(b"old")
+        self.assert_arrives(b"old")
+        with SteadyWriter(self.here, "r+b"):
+            eventually(lambda: self.assertRegex(self.there.read_bytes(), b"^(new)+$"))
 
     def test_new_file_shows_while_it_grows_slowly(self):
         with SteadyWriter(self.here):

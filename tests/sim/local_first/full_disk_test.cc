@@ -188,5 +188,31 @@ TEST_P(FullDiskAtClose, FailsAndIsReportedIfAnotherProgramHasTakenTheReserve) {
 
 INSTANTIATE_TEST_SUITE_P(Mounts, FullDiskAtClose, MountsWithOwnDisk());
 
+class FullDiskInAHold : public FillingDisk {
+ protected:
+  FullDiskInAHold() : FillingDisk(fs::MountKind::kLocalFirst) {}
+};
+
+TEST_F(FullDiskInAHold, OtherMachinesKeepTheOldVersionUntilTheWritesAreStored) {
+  Write(kA, "f", "old");
+  Sleep(2 * kSecond);
+  const auto file = nodes_.Run(
+      vfs()->CreateFile(fs::kRootIno, "f", 0644, O_WRONLY | O_TRUNC, {.uid = 1000, .gid = 1000}));
+  ASSERT_TRUE(file.ok());
+  const Bytes content = test::Noise(kMiB, 1);
+  auto& disk = nodes_.world().machine(kA).files();
+  ASSERT_TRUE(WriteUntilFull(*file, content) == content);
+  disk.SetCapacity(disk.UsedBytes());
+  Sleep(60 * kSecond);  // a pause that would end the hold
+  ASSERT_GT(vfs()->DirtyBytes(file->attr.ino), 0U);
+  EXPECT_TRUE(IsWriteBackFailing());
+  EXPECT_TRUE(Read(kB, "f") == "old");
+
+  SetRoom(100 * kMiB);
+  EXPECT_TRUE(Within(60 * kSecond, [&] { return Read(kB, "f") == content; }));
+  EXPECT_FALSE(IsWriteBackFailing());
+  (void)Close(*file);  // which reports the earlier failure
+}
+
 }  // namespace
 }  // namespace kvfs::sim
