@@ -39,7 +39,7 @@ class Evictor {
   Task<Status> HandBack();
 
  private:
-  // Leaves out the references that the full members know to be dropped.
+  // Gives the chunks to a full member first. Returns the bytes that it has evicted.
   Task<Result<uint64_t>> EvictBatch(std::vector<CacheEntry> entries, Held held);
 
   const Shared shared_;
