@@ -2,11 +2,18 @@
 # same library headers again, so each kind has a level of its own and precompiled headers.
 
 # These only ever lower the level of the build.
+set(KVFS_OPTIMIZE_test -O0)
 if(CMAKE_CXX_FLAGS MATCHES "-O[23]")
   set(KVFS_OPTIMIZE_cold -O1)
-  set(KVFS_OPTIMIZE_hot_test -O1) # the macros of GoogleTest compile slowly at -O2
+  # The macros of GoogleTest compile slowly at -O2, and know their lines without debug information.
+  set(KVFS_OPTIMIZE_hot_test -O1 -g0)
+  list(APPEND KVFS_OPTIMIZE_test -g0)
 endif()
-set(KVFS_OPTIMIZE_test -O0)
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  # Nearly all that GCC allocates for a test stays in use, so collecting garbage early only costs time.
+  list(APPEND KVFS_OPTIMIZE_test --param=ggc-min-heapsize=1048576)
+  list(APPEND KVFS_OPTIMIZE_hot_test --param=ggc-min-heapsize=1048576)
+endif()
 
 # Only libraries' headers, so that no change to kvfs rebuilds everything.
 set(KVFS_HEADERS_product

@@ -6,12 +6,14 @@
 #   and of the sub-folders named. FOLDERS are in dependency order, lowest first; the
 #   layer test reads it. A folder without sources becomes an interface library.
 #   *_test.cc become one GoogleTest binary NAME_test, labelled "unit".
-#   In a unity build the files of a folder are one translation unit, so names in
-#   unnamed namespaces must differ within a folder.
+#   In a unity build the sources of a folder are one translation unit, and the module's
+#   tests another, so names in unnamed namespaces must differ within each. A folder
+#   that holds only tests is a unit by itself.
 #   COLD: no filesystem call passes through the code, so it is optimised less.
 #   HOT_TESTS: the tests include models, which need the optimiser.
 # kvfs_test(NAME [HOT] LABEL label [TIMEOUT seconds] SOURCES file... DEPS target...)
 #   A GoogleTest binary that crosses folders. The target kvfs_unit_tests builds those labelled "unit".
+#   Its sources are one translation unit, except those that have a UNITY_GROUP.
 # kvfs_compile_as(TARGET product|cold|test|hot_test)
 #   Gives any other target the optimisation and the precompiled headers of that kind of code.
 
@@ -60,8 +62,13 @@ function(kvfs_module name)
         list(APPEND sources ${file})
       endif()
     endforeach()
+    set(grouped ${found})
+    list(FILTER grouped EXCLUDE REGEX "_test\\.cc$")
+    if(NOT grouped)
+      set(grouped ${found})
+    endif()
     get_filename_component(group ${directory} NAME)
-    set_source_files_properties(${found} PROPERTIES UNITY_GROUP ${group})
+    set_source_files_properties(${grouped} PROPERTIES UNITY_GROUP ${group})
   endforeach()
   if(sources OR protos)
     add_library(${name} STATIC ${sources})
@@ -116,6 +123,14 @@ function(kvfs_test name)
     set(ARG_TIMEOUT 600) # the long versions of random tests take minutes on a busy machine
   endif()
   add_executable(${name} ${ARG_SOURCES})
+  # A unit instantiates the same templates of the store whatever its size, which takes longer than
+  # a thousand lines of tests.
+  foreach(source IN LISTS ARG_SOURCES)
+    get_source_file_property(group ${source} UNITY_GROUP)
+    if(NOT group)
+      set_source_files_properties(${source} PROPERTIES UNITY_GROUP all)
+    endif()
+  endforeach()
   set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
   if(ARG_LABEL STREQUAL "unit")
     add_dependencies(kvfs_unit_tests ${name})

@@ -15,7 +15,7 @@ namespace {
 using test::Noise;
 using testing::TestVfs;
 
-constexpr uint64_t kChunk = 128u << 10;
+constexpr uint64_t kFullChunk = 128u << 10;
 
 class TreeCopiesTest : public ::testing::TestWithParam<bool> {
  protected:
@@ -105,12 +105,12 @@ class TreeCopiesTest : public ::testing::TestWithParam<bool> {
     MakeDirectory(sub, "empty");
     const Ino small = vfs.WriteFile(a, "small", "a few bytes");
     vfs.WriteFile(a, "nothing", "");
-    vfs.WriteFile(sub, "chunked", Noise(3 * kChunk + 77, 1));
-    vfs.WriteFile(sub, "tree", Noise(12 * kChunk, 2));
-    const Ino sparse = vfs.WriteFile(sub, "sparse", Noise(kChunk, 3));
+    vfs.WriteFile(sub, "chunked", Noise(3 * kFullChunk + 77, 1));
+    vfs.WriteFile(sub, "tree", Noise(12 * kFullChunk, 2));
+    const Ino sparse = vfs.WriteFile(sub, "sparse", Noise(kFullChunk, 3));
     SetAttrRequest grow;
     grow.set_size = true;
-    grow.size = 40 * kChunk;
+    grow.size = 40 * kFullChunk;
     EXPECT_TRUE(vfs.Await(vfs->SetAttr(sparse, grow, vfs.who)).ok());
     EXPECT_TRUE(vfs.Await(vfs->Link(small, sub, "second name")).ok());
     EXPECT_TRUE(vfs.Await(vfs->MakeSymlink(a, "link", "sub/tree", vfs.who)).ok());
@@ -154,7 +154,7 @@ TEST_P(TreeCopiesTest, CloneIsTheSameAndSharesContent) {
   // Neither follows the other.
   const Ino tree = vfs.Walk("/b/sub/tree");
   const auto open = vfs.Await(vfs->Open(tree, O_RDWR));
-  ASSERT_TRUE(vfs.Await(vfs->Write(tree, open->handle, kChunk, "changed")).ok());
+  ASSERT_TRUE(vfs.Await(vfs->Write(tree, open->handle, kFullChunk, "changed")).ok());
   ASSERT_TRUE(vfs.Await(vfs->Release(tree, open->handle)).ok());
   EXPECT_EQ(Described("/a"), original);
   ASSERT_NE(vfs.WriteFile(vfs.Walk("/b/sub"), "new", "x"), 0u);
@@ -165,7 +165,7 @@ TEST_P(TreeCopiesTest, CloneIsTheSameAndSharesContent) {
 TEST_P(TreeCopiesTest, CloneOfAFile) {
   MakeTree();
   ASSERT_EQ(Clone("/a/sub/tree", "/copy"), 0);
-  EXPECT_EQ(vfs.ReadFile(vfs.Walk("/copy")), Noise(12 * kChunk, 2).substr(0, 1 << 20));
+  EXPECT_EQ(vfs.ReadFile(vfs.Walk("/copy")), Noise(12 * kFullChunk, 2).substr(0, 1 << 20));
   ASSERT_EQ(Clone("/a/small", "/small"), 0);
   EXPECT_EQ(vfs.ReadFile(vfs.Walk("/small")), "a few bytes");  // of a file with two names
   EXPECT_EQ(vfs.Await(vfs->GetAttr(vfs.Walk("/small")))->nlink, 1u);
@@ -195,10 +195,10 @@ TEST_P(TreeCopiesTest, WhatIsBufferedIsInTheCopy) {
 }
 
 TEST_P(TreeCopiesTest, OverlaysAreCopied) {
-  Bytes content = Noise(8 * kChunk, 9);
+  Bytes content = Noise(8 * kFullChunk, 9);
   const Ino ino = vfs.WriteFile(kRootIno, "f", content);
   const auto open = vfs.Await(vfs->Open(ino, O_RDWR));
-  for (size_t at : {size_t{5000}, 3 * kChunk + 9}) {
+  for (size_t at : {size_t{5000}, 3 * kFullChunk + 9}) {
     ASSERT_TRUE(vfs.Await(vfs->Write(ino, open->handle, at, "overlay")).ok());
     content.replace(at, 7, "overlay");
     ASSERT_TRUE(vfs.Await(vfs->Fsync(ino, open->handle, false)).ok());

@@ -6,11 +6,11 @@
 namespace kvfs::fs {
 namespace {
 
-using testing::ElementsAre;
-using testing::IsEmpty;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
 
 // The file "f" with inode 10 is pinned as release 0.3 stores it.
-class PinMoves : public testing::Test {
+class PinMoves : public ::testing::Test {
  protected:
   PinMoves() {
     *pins_.add_pins() = PinOf("f", 10);

@@ -25,19 +25,19 @@ Bytes Acl(std::vector<PosixAcl::Entry> entries) {
 }
 
 using Tag = PosixAcl::Tag;
-constexpr uint32_t kNoId = 0xffffffff;
+constexpr uint32_t kAnyId = 0xffffffff;
 
 Bytes MinimalAcl(uint16_t user, uint16_t group, uint16_t other) {
   return Acl(
-      {{Tag::kUserObj, user, kNoId}, {Tag::kGroupObj, group, kNoId}, {Tag::kOther, other, kNoId}});
+      {{Tag::kUserObj, user, kAnyId}, {Tag::kGroupObj, group, kAnyId}, {Tag::kOther, other, kAnyId}});
 }
 
 Bytes NamedAcl(uint16_t user, uint16_t named, uint16_t group, uint16_t mask, uint16_t other) {
-  return Acl({{Tag::kUserObj, user, kNoId},
+  return Acl({{Tag::kUserObj, user, kAnyId},
               {Tag::kUser, named, 1234},
-              {Tag::kGroupObj, group, kNoId},
-              {Tag::kMask, mask, kNoId},
-              {Tag::kOther, other, kNoId}});
+              {Tag::kGroupObj, group, kAnyId},
+              {Tag::kMask, mask, kAnyId},
+              {Tag::kOther, other, kAnyId}});
 }
 
 class NamespaceAttrTest : public ::testing::Test {

@@ -7,7 +7,7 @@
 namespace kvfs::fs {
 namespace {
 
-constexpr uint64_t kChunk = 128u << 10;
+constexpr uint64_t kOneChunk = 128u << 10;
 
 class QuotasTest : public ::testing::Test {
  protected:
@@ -40,25 +40,25 @@ class QuotasTest : public ::testing::Test {
 TEST_F(QuotasTest, LimitsBytesAndFiles) {
   const Ino dir = MakeDirectory(kRootIno, "dir");
   const Ino sub = MakeDirectory(dir, "sub");
-  EXPECT_EQ(Write(sub, "before", kChunk), 0);
-  const QuotaState first = Set(dir, 3 * kChunk, 5);
+  EXPECT_EQ(Write(sub, "before", kOneChunk), 0);
+  const QuotaState first = Set(dir, 3 * kOneChunk, 5);
   EXPECT_EQ(first.used_files, 3u);
-  EXPECT_GE(first.used_bytes, kChunk);
-  EXPECT_LT(first.used_bytes, kChunk + 20'000);
+  EXPECT_GE(first.used_bytes, kOneChunk);
+  EXPECT_LT(first.used_bytes, kOneChunk + 20'000);
 
-  EXPECT_EQ(Write(sub, "fits", kChunk), 0);
-  EXPECT_EQ(Write(dir, "does not", kChunk), EDQUOT);  // the file is there, and empty
+  EXPECT_EQ(Write(sub, "fits", kOneChunk), 0);
+  EXPECT_EQ(Write(dir, "does not", kOneChunk), EDQUOT);  // the file is there, and empty
   EXPECT_EQ(Write(dir, "one too many", 1), EDQUOT);
-  EXPECT_EQ(Write(kRootIno, "outside", 9 * kChunk), 0);
+  EXPECT_EQ(Write(kRootIno, "outside", 9 * kOneChunk), 0);
   EXPECT_EQ(Get(dir).used_files, 5u);
 
   EXPECT_TRUE(vfs.Await(vfs->Unlink(sub, "fits")).ok());
-  EXPECT_EQ(Write(dir, "now", kChunk), 0);
+  EXPECT_EQ(Write(dir, "now", kOneChunk), 0);
   vfs.Advance(60'000'000);
   vfs.Remount();
   const QuotaState counted = Get(dir);
   EXPECT_EQ(counted.used_files, 5u);
-  const QuotaState anew = Set(dir, 3 * kChunk, 5);
+  const QuotaState anew = Set(dir, 3 * kOneChunk, 5);
   EXPECT_EQ(counted.used_bytes, anew.used_bytes);
   EXPECT_EQ(counted.used_files, anew.used_files);
   EXPECT_TRUE(vfs.Fsck().problems.empty());

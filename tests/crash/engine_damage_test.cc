@@ -17,7 +17,7 @@ namespace {
 using env::sim::SimFileSystem;
 using env::sim::SimWorld;
 
-constexpr char kDirectory[] = "/store";
+constexpr char kStorePath[] = "/store";
 using Contents = std::map<Bytes, Bytes>;
 
 Options SmallOptions() {
@@ -68,7 +68,7 @@ class EngineDamage : public ::testing::Test {
 
   // Tables on several levels, blob files finished and growing, two logs with writes in them.
   void Build() {
-    auto db = std::move(*Db::Open(SmallOptions(), world_.env(), kDirectory));
+    auto db = std::move(*Db::Open(SmallOptions(), world_.env(), kStorePath));
     for (int i = 0; i < 400; ++i) {
       Put(db.get(), "key" + std::to_string(i), i % 20 == 0 ? 5000 : 100);
     }
@@ -113,7 +113,7 @@ class EngineDamage : public ::testing::Test {
     };
     Options options = SmallOptions();
     options.read_only = read_only;
-    auto opened = Db::Open(options, world.env(), kDirectory);
+    auto opened = Db::Open(options, world.env(), kStorePath);
     if (!opened.ok()) {
       note(opened.error());
       return outcome;
@@ -153,14 +153,14 @@ class EngineDamage : public ::testing::Test {
   }
 
   void FlipEverywhere(FileKind kind, uint64_t flips_per_file) {
-    const auto names = *golden_->List(kDirectory);
+    const auto names = *golden_->List(kStorePath);
     int files = 0;
     for (const std::string& name : names) {
       const auto parsed = ParseFileName(name);
       if (!parsed || parsed->kind != kind) {
         continue;
       }
-      const std::string path = std::string(kDirectory) + "/" + name;
+      const std::string path = std::string(kStorePath) + "/" + name;
       const uint64_t size = *golden_->FileSize(path);
       const uint64_t stride = std::max<uint64_t>(1, size / flips_per_file);
       for (uint64_t at = 0; at < size; at += stride) {
@@ -201,7 +201,7 @@ class EngineDamage : public ::testing::Test {
       expected.erase("carries");
     }
     EXPECT_EQ(outcome.read.size(), expected.size());
-    const uint64_t size = *golden_->FileSize(std::string(kDirectory) + "/" + name);
+    const uint64_t size = *golden_->FileSize(std::string(kStorePath) + "/" + name);
     EXPECT_TRUE(kind == FileKind::kLog ||
                 (kind == FileKind::kManifest && offset + kLogHeaderBytes >= size))
         << "not found";

@@ -6,6 +6,7 @@ list(FILTER fuzz_targets EXCLUDE REGEX "fuzz_(main|corpus_test)\\.cc$")
 add_library(kvfs_fuzz_targets STATIC ${fuzz_targets})
 target_link_libraries(kvfs_fuzz_targets PUBLIC kvfs_flags kvfs_node kvfs_engine kvfs_replication kvfs_ring kvfs_membership
   kvfs_transport kvfs_ops kvfs_node kvfs_fs_vfs kvfs_tools_cluster kvfs_tools_vault kvfs_env_sim kvfs_testing)
+set_target_properties(kvfs_fuzz_targets PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 kvfs_compile_as(kvfs_fuzz_targets cold)
 
 kvfs_test(kvfs_fuzz_corpus_test LABEL unit SOURCES fuzz_corpus_test.cc DEPS kvfs_fuzz_targets)

@@ -8,6 +8,7 @@
 #include "kvcore/node/store/store_check.h"
 #include "tests/sim/sim_files.h"
 #include "tests/sim/sim_mount.h"
+#include "tests/sim/workload.h"
 #include "tests/support/seeds.h"
 
 namespace kvfs::sim {
@@ -18,8 +19,6 @@ using ::testing::Contains;
 using ::testing::IsEmpty;
 using ::testing::Not;
 
-constexpr int64_t kMilli = 1000;
-constexpr int64_t kSecond = 1000 * kMilli;
 constexpr int kRounds = 4;
 constexpr int kStepsPerRound = 90;
 
@@ -138,7 +137,7 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
     } else if (!directory.empty()) {
       RemoveTree(files, tree, directory);
     }
-    Sleep(10 * kMilli);
+    Sleep(10 * kMillis);
   }
 
   void ChangeInode(size_t machine) {
@@ -161,7 +160,7 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
         missing = Without(missing, tree.contents);
       }
       EXPECT_THAT(missing, IsEmpty()) << "out of sight on machine " << machine;
-      co_await env::SleepFor(&nodes_.world().scheduler(), Below(600) * kMilli);
+      co_await env::SleepFor(&nodes_.world().scheduler(), Below(600) * kMillis);
     }
   }
 
@@ -177,12 +176,12 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
 
   void Meet() {
     bus().SetDefaultLink(
-        {.min_delay_micros = kMilli, .max_delay_micros = (2 + Below(1 + Below(60))) * kMilli});
+        {.min_delay_micros = kMillis, .max_delay_micros = (2 + Below(1 + Below(60))) * kMillis});
     std::set<env::NodeId> present;
     while (present.size() < machines_) {
       if (present.insert(1 + Below(machines_)).second && present.size() > 1) {
         Connect(present);
-        nodes_.Run(WatchAll(present.size() < machines_ ? Below(5000) * kMilli : 8 * kSecond));
+        nodes_.Run(WatchAll(present.size() < machines_ ? Below(5000) * kMillis : 8 * kSecond));
       }
     }
   }
@@ -199,12 +198,12 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
       std::swap(cut[Below(cut.size())], cut.back());
       const auto [one, other] = cut.back();
       cut.pop_back();
-      const env::sim::LinkOptions link{.max_delay_micros = (1 + Below(1 + Below(60))) * kMilli};
+      const env::sim::LinkOptions link{.max_delay_micros = (1 + Below(1 + Below(60))) * kMillis};
       for (const auto& [from, to] : {std::pair(one, other), std::pair(other, one)}) {
         bus().SetLink(from, to, link);
         bus().Mend(from, to);
       }
-      nodes_.Run(WatchAll(cut.empty() ? 8 * kSecond : Below(1 + Below(3000)) * kMilli));
+      nodes_.Run(WatchAll(cut.empty() ? 8 * kSecond : Below(1 + Below(3000)) * kMillis));
     }
   }
 

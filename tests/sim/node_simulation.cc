@@ -20,7 +20,6 @@ using env::sim::Uniform;
 using node::test::MayLackChunks;
 using node::test::SimNodes;
 
-constexpr int64_t kMinute = 60 * kSecond;
 constexpr int kLooks = 20;  // a minute apart
 // What SimNodes gives an engine for its cache and two memtables, and a large batch in each of
 // these.

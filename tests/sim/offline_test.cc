@@ -6,6 +6,7 @@
 #include "kvcore/replication/branches/branch_log.h"
 #include "tests/sim/sim_files.h"
 #include "tests/sim/sim_mount.h"
+#include "tests/sim/workload.h"
 #include "tests/support/seeds.h"
 
 namespace kvfs::sim {
@@ -14,8 +15,6 @@ namespace {
 using node::test::SimNodes;
 using ::testing::IsEmpty;
 
-constexpr int64_t kMilli = 1000;
-constexpr int64_t kSecond = 1000 * kMilli;
 constexpr size_t kLaptop = 0;  // the mount beside node 1; the other one is beside node 2
 constexpr size_t kDesktop = 1;
 constexpr uint64_t kSliceBytes = 16U << 10;
@@ -99,7 +98,7 @@ class Worker {
         const bool is_fine = names.ok() || names.error() == fs::Errno(ENOENT);
         Note("list " + newest, is_fine ? fs::Errno() : names.error());
       }
-      co_await env::SleepFor(&machines_->nodes.world().scheduler(), 100 * kMilli);
+      co_await env::SleepFor(&machines_->nodes.world().scheduler(), 100 * kMillis);
     }
   }
 
@@ -111,7 +110,7 @@ class Worker {
     const int64_t took = now - std::exchange(began_, now);
     if (!error.ok() || took > 5 * kSecond) {
       problems.push_back(what + ": errno " + std::to_string(error.value()) + " after " +
-                         std::to_string(took / kMilli) + " ms, at " + std::to_string(now / kMilli));
+                         std::to_string(took / kMillis) + " ms, at " + std::to_string(now / kMillis));
     }
   }
 
@@ -125,7 +124,7 @@ TEST(FlappingLink, NoOperationFailsOrTakesFiveSeconds) {
   for (uint64_t seed = seeds.first; seed <= seeds.last; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     TwoMachines machines(seed);
-    const int64_t delay = seed % 2 == 0 ? 10 * kMilli : kMilli / 10;
+    const int64_t delay = seed % 2 == 0 ? 10 * kMillis : kMillis / 10;
     machines.nodes.world().bus().SetDefaultLink(
         {.min_delay_micros = delay / 2, .max_delay_micros = delay});
     Worker laptop(&machines, kLaptop);
@@ -173,13 +172,13 @@ class LargeBranch : public ::testing::Test, protected TwoMachines {
   // Lets the merge begin, and cuts the laptop off again when node 2 has some of it.
   void MergePart() {
     const Bytes pk = fs::keys::DirectoryPk(*nodes.Run(files[kDesktop].Find("common")));
-    nodes.world().bus().SetDefaultLink({.min_delay_micros = kMilli, .max_delay_micros = kMilli});
+    nodes.world().bus().SetDefaultLink({.min_delay_micros = kMillis, .max_delay_micros = kMillis});
     Heal();
     const auto has_part = [&] {
       return *nodes.node(1)->store()->Contains(replication::PkPrefix(pk) + replication::kMergedCk);
     };
     ASSERT_TRUE(nodes.world().scheduler().RunUntil(has_part, 10 * kSecond));
-    Sleep(30 * kMilli);
+    Sleep(30 * kMillis);
     CutLaptop();
     Sleep(5 * kSecond);
   }

@@ -25,7 +25,7 @@ engine::Options SmallEngine() {
 }
 
 template <typename T>
-T Must(Result<T> result) {
+T ValueOf(Result<T> result) {
   if (!result.ok()) {
     std::fprintf(stderr, "simulated cluster: %s\n", result.status().ToString().c_str());
     std::abort();
@@ -150,19 +150,19 @@ Task<bool> SimCluster::Open(size_t number, Node* node) {
   const int life = lives_[number];
   const env::Env env = world_.machine(number).env();
   const env::NodeId id = IdOf(static_cast<int>(number));
-  node->db = Must(engine::Db::Open(SmallEngine(), env, kDirectory));
+  node->db = ValueOf(engine::Db::Open(SmallEngine(), env, kDirectory));
   node->store = std::make_unique<node::EngineLocalStore>(node->db.get());
   const replication::NumberSource::Options dots{.key = replication::NodeLocalKey("dots"),
                                                 .block = 1000};
-  node->dots = Must(replication::NumberSource::Open(dots, node->store.get(), env.scheduler));
+  node->dots = ValueOf(replication::NumberSource::Open(dots, node->store.get(), env.scheduler));
   const replication::NumberSource::Options lives{.key = replication::NodeLocalKey("lives"),
                                                  .block = 1};
-  node->lives = Must(replication::NumberSource::Open(lives, node->store.get(), env.scheduler));
+  node->lives = ValueOf(replication::NumberSource::Open(lives, node->store.get(), env.scheduler));
   auto rpc_life = co_await node->lives->Take(1);
   if (lives_[number] != life) {
     co_return false;
   }
-  node->rpc = std::make_unique<node::Rpc>(env, id, Must(std::move(rpc_life)));
+  node->rpc = std::make_unique<node::Rpc>(env, id, ValueOf(std::move(rpc_life)));
   // Soon, so that it happens often.
   node->watch = std::make_unique<replication::MajorityWatch>(
       replication::MajorityWatchOptions{
@@ -293,7 +293,7 @@ void SimCluster::Bury() {
 
 bool SimCluster::NothingBranched() {
   return std::all_of(nodes_.begin(), nodes_.end(), [](const auto& node) {
-    return node == nullptr || Must(node->replica->branches.List({}, 1)).empty();
+    return node == nullptr || ValueOf(node->replica->branches.List({}, 1)).empty();
   });
 }
 

@@ -10,7 +10,6 @@ namespace {
 using env::sim::Happens;
 using env::sim::Uniform;
 
-constexpr int64_t kMinute = 60 * kSecond;
 
 // Mostly three homes; with five, two may be apart and hold what nobody else does.
 SimClusterOptions DrawCluster(const SimulationOptions& options, env::Random& random) {

@@ -15,6 +15,7 @@ namespace kvfs::sim {
 
 inline constexpr int64_t kMillis = 1000;
 inline constexpr int64_t kSecond = 1000 * kMillis;
+inline constexpr int64_t kMinute = 60 * kSecond;
 
 // What the script of a seed gives a workload; outlives it.
 struct WorkloadParts {

@@ -2,6 +2,7 @@
 //
 //   KVFS_SEEDS=A..B or A   exactly these; replays a failure
 //   KVFS_FIRST_SEED=N      as many as usual, starting at N
+//   KVFS_SEED_COUNT=N      N of them, however many the test usually runs
 //   KVFS_LONG=1            more of them, in tests that give a count for long runs
 #pragma once
 
@@ -47,6 +48,12 @@ inline std::optional<SeedRange> ParseSeedRange(std::string_view text) {
   return SeedRange{.first = *first, .last = *last};
 }
 
+// Returns `usual` if the variable is not set, and nullopt if it is not a number.
+inline std::optional<uint64_t> NumberInEnvironment(const char* variable, uint64_t usual) {
+  const char* const text = std::getenv(variable);
+  return text != nullptr ? ParseSeed(text) : usual;
+}
+
 // Returns `count` seeds from `fixed_first` on, unless the environment chooses others. Ends the
 // process if it cannot parse that choice: running other seeds would pass for a successful replay.
 inline SeedRange Seeds(uint64_t count, uint64_t fixed_first = 1) {
@@ -54,13 +61,15 @@ inline SeedRange Seeds(uint64_t count, uint64_t fixed_first = 1) {
   if (const char* const range = std::getenv("KVFS_SEEDS"); range != nullptr) {
     seeds = ParseSeedRange(range);
   } else {
-    const char* const text = std::getenv("KVFS_FIRST_SEED");
-    if (const auto first = text != nullptr ? ParseSeed(text) : fixed_first) {
-      seeds = SeedRange{.first = *first, .last = *first + count - 1};
+    const auto first = NumberInEnvironment("KVFS_FIRST_SEED", fixed_first);
+    const auto chosen_count = NumberInEnvironment("KVFS_SEED_COUNT", count);
+    if (first && chosen_count && *chosen_count > 0) {
+      seeds = SeedRange{.first = *first, .last = *first + *chosen_count - 1};
     }
   }
   if (!seeds) {
-    std::fputs("KVFS_SEEDS must be A or A..B, and KVFS_FIRST_SEED a number\n", stderr);
+    std::fputs("KVFS_SEEDS must be A or A..B; KVFS_FIRST_SEED and KVFS_SEED_COUNT, numbers\n",
+               stderr);
     std::_Exit(2);
   }
   return *seeds;

@@ -19,7 +19,7 @@ namespace {
 using EventLines = std::vector<std::string>;
 
 // Builds the items of one record, as a local replica reports them.
-class EventsOfRecord : public testing::Test {
+class EventsOfRecord : public ::testing::Test {
  protected:
   static constexpr Ino kTop = 5;
   static constexpr client::HybridTime kLongAgo = 1;

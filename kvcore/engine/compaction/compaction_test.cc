@@ -2,14 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include "kvcore/engine/util/key_test_support.h"
+
 namespace kvfs::engine {
 namespace {
-
-Bytes Key(const Bytes& user_key, uint64_t sequence, EntryType type = EntryType::kValue) {
-  Bytes key;
-  AppendInternalKey(user_key, sequence, type, &key);
-  return key;
-}
 
 class PickerTest : public ::testing::Test {
  protected:

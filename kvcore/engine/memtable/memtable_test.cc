@@ -7,17 +7,13 @@
 #include <random>
 #include <thread>
 
+#include "kvcore/engine/util/key_test_support.h"
+
 namespace kvfs::engine {
 namespace {
 
 // Less than most tests add, so that keys share buckets.
 constexpr uint64_t kExpectedBytes = 64u << 10;
-
-Bytes Key(ByteView user_key, uint64_t sequence, EntryType type = EntryType::kValue) {
-  Bytes key;
-  AppendInternalKey(user_key, sequence, type, &key);
-  return key;
-}
 
 TEST(MemTable, EmptyHasNothing) {
   MemTable table(kExpectedBytes);

@@ -6,6 +6,7 @@
 #include "kvcore/engine/table/table_builder.h"
 #include "kvcore/engine/table/table_reader.h"
 #include "kvcore/engine/util/blob_pointer.h"
+#include "kvcore/engine/util/key_test_support.h"
 #include "tests/support/bytes_file.h"
 
 namespace kvfs::engine {
@@ -14,12 +15,6 @@ namespace {
 using Model = std::map<Bytes, Bytes, InternalKeyLess>;
 
 constexpr uint64_t kFile = 12;
-
-Bytes Key(ByteView user_key, uint64_t sequence, EntryType type = EntryType::kValue) {
-  Bytes key;
-  AppendInternalKey(user_key, sequence, type, &key);
-  return key;
-}
 
 Model RandomModel(uint64_t seed, size_t entries) {
   std::mt19937_64 random(seed);

@@ -7,15 +7,10 @@
 
 #include "kvcore/engine/memtable/memtable.h"
 #include "kvcore/engine/util/internal_key.h"
+#include "kvcore/engine/util/key_test_support.h"
 
 namespace kvfs::engine {
 namespace {
-
-Bytes Key(ByteView user_key, uint64_t sequence) {
-  Bytes key;
-  AppendInternalKey(user_key, sequence, EntryType::kValue, &key);
-  return key;
-}
 
 // Walks a sorted vector; after `fail_at` moves, fails.
 class VectorIterator final : public InternalIterator {

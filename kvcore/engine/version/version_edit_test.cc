@@ -5,16 +5,11 @@
 #include <set>
 
 #include "kvcore/engine/util/internal_key.h"
+#include "kvcore/engine/util/key_test_support.h"
 #include "kvcore/env/sim/sim_random.h"
 
 namespace kvfs::engine {
 namespace {
-
-Bytes Key(const Bytes& user_key, uint64_t sequence) {
-  Bytes key;
-  AppendInternalKey(user_key, sequence, EntryType::kValue, &key);
-  return key;
-}
 
 VersionEdit FullEdit() {
   VersionEdit edit;

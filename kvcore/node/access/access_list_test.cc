@@ -21,7 +21,7 @@ Grant Client(uint8_t key, std::string name = {}) {
   return grant;
 }
 
-Grant Node(uint8_t key, env::NodeId node) {
+Grant NodeGrant(uint8_t key, env::NodeId node) {
   Grant grant = Client(key);
   grant.role = Role::kNode;
   grant.node = node;
@@ -39,7 +39,7 @@ std::vector<uint8_t> Keys(const AccessList& list) {
 using Numbers = std::vector<uint8_t>;
 
 Grant Invited(uint8_t node, env::NodeId inviter, std::string name = {}) {
-  Grant grant = Node(node, node);
+  Grant grant = NodeGrant(node, node);
   grant.name = std::move(name);
   grant.added_by = inviter;
   grant.storage = journal::Storage::kFilling;
@@ -47,18 +47,18 @@ Grant Invited(uint8_t node, env::NodeId inviter, std::string name = {}) {
 }
 
 TEST(AccessListTest, LaterChangeOfStorageDoesNotUndoARemoval) {
-  AccessList owner({Node(1, 1), Node(2, 2)});
+  AccessList owner({NodeGrant(1, 1), NodeGrant(2, 2)});
   AccessList thief = owner;
   ASSERT_TRUE(owner.Remove(Key(2), 1000, /*is_leaving=*/true).ok());
   ASSERT_TRUE(thief.SetStorage(2, journal::Storage::kThin).ok());
   EXPECT_TRUE(owner.Merge(thief.Shared()));
   EXPECT_EQ(Keys(owner), Numbers{1});
-  ASSERT_TRUE(owner.Add(Node(2, 2), 2000).ok());
+  ASSERT_TRUE(owner.Add(NodeGrant(2, 2), 2000).ok());
   EXPECT_EQ(owner.ToRoster().StorageOf(2), journal::Storage::kThin);
 }
 
 TEST(AccessListTest, RemovalSuspendsWhatTheRemoverDidNotKnowOf) {
-  AccessList thief({Node(1, 1), Node(2, 2)});
+  AccessList thief({NodeGrant(1, 1), NodeGrant(2, 2)});
   ASSERT_TRUE(thief.Add(Invited(3, 2), 1000).ok());
   AccessList owner = thief;
   ASSERT_TRUE(owner.Remove(Key(2), 5000, /*is_leaving=*/true).ok());
@@ -71,7 +71,7 @@ TEST(AccessListTest, RemovalSuspendsWhatTheRemoverDidNotKnowOf) {
   EXPECT_EQ(Keys(owner), (Numbers{1, 3}));
   EXPECT_EQ(owner.ToRoster().removed.size(), 3U);
 
-  AccessList suspended({Node(1, 1), Node(2, 2)}, /*self=*/4);
+  AccessList suspended({NodeGrant(1, 1), NodeGrant(2, 2)}, /*self=*/4);
   suspended.Merge(owner.Shared());
   EXPECT_EQ(Keys(suspended), (Numbers{1, 3, 4, 5, 6}));
 
@@ -83,7 +83,7 @@ TEST(AccessListTest, RemovalSuspendsWhatTheRemoverDidNotKnowOf) {
 }
 
 TEST(AccessListTest, LaterOfTwoNamesakesGetsASuffix) {
-  AccessList one({Node(1, 1), Node(2, 2)});
+  AccessList one({NodeGrant(1, 1), NodeGrant(2, 2)});
   AccessList other = one;
   ASSERT_TRUE(one.Add(Invited(3, 1, "laptop"), 2000).ok());
   ASSERT_TRUE(other.Add(Invited(4, 2, "laptop"), 1000).ok());
@@ -95,13 +95,13 @@ TEST(AccessListTest, LaterOfTwoNamesakesGetsASuffix) {
 }
 
 TEST(AccessListTest, TheFileCountsWhereTheClusterSaysNothing) {
-  AccessList list({Node(1, 1), Client(2)});
+  AccessList list({NodeGrant(1, 1), Client(2)});
   EXPECT_EQ(Keys(list), (Numbers{1, 2}));
   ASSERT_TRUE(list.Add(Client(3), 1000).ok());
   ASSERT_TRUE(list.Remove(Key(2), 1000).ok());
   EXPECT_EQ(Keys(list), (Numbers{1, 3}));
   // What was removed stays so in a node that was started with the same file.
-  AccessList other({Node(1, 1), Client(2)});
+  AccessList other({NodeGrant(1, 1), Client(2)});
   EXPECT_TRUE(other.Merge(list.Shared()));
   EXPECT_FALSE(other.Merge(list.Shared()));
   EXPECT_EQ(Keys(other), (Numbers{1, 3}));
@@ -113,10 +113,10 @@ TEST(AccessListTest, TheFileCountsWhereTheClusterSaysNothing) {
 }
 
 TEST(AccessListTest, WhatMakesNoSenseIsRefused) {
-  AccessList list({Node(1, 1)});
+  AccessList list({NodeGrant(1, 1)});
   EXPECT_EQ(list.Add(Client(1), 5).status().code(), Code::kAlreadyExists);
-  EXPECT_EQ(list.Add(Node(2, 1), 5).status().code(), Code::kAlreadyExists);
-  EXPECT_EQ(list.Add(Node(2, 0), 5).status().code(), Code::kInvalidArgument);
+  EXPECT_EQ(list.Add(NodeGrant(2, 1), 5).status().code(), Code::kAlreadyExists);
+  EXPECT_EQ(list.Add(NodeGrant(2, 0), 5).status().code(), Code::kInvalidArgument);
   EXPECT_EQ(list.Add(Client(2, "a\nb"), 5).status().code(), Code::kInvalidArgument);
   EXPECT_EQ(list.Add(Client(2, std::string(65, 'a')), 5).status().code(), Code::kInvalidArgument);
   EXPECT_EQ(list.Remove(Key(2), 5).status().code(), Code::kNotFound);
@@ -131,7 +131,7 @@ TEST(AccessListTest, AllComeToTheSame) {
   std::mt19937 random(7);
   const auto below = [&](size_t n) { return random() % n; };
   for (int round = 0; round < 50; ++round) {
-    std::vector<AccessList> nodes(3, AccessList({Node(200, 1), Client(1)}));
+    std::vector<AccessList> nodes(3, AccessList({NodeGrant(200, 1), Client(1)}));
     for (int i = 0; i < 60; ++i) {
       AccessList& node = nodes[below(3)];
       const auto key = static_cast<uint8_t>(1 + below(5));
@@ -155,24 +155,24 @@ TEST(AccessListTest, AllComeToTheSame) {
 }
 
 TEST(AccessListTest, MachineIdentityMergesApartFromTheKeyAndOutlastsAnUndo) {
-  AccessList alone({Node(1, 1)}, 1);
+  AccessList alone({NodeGrant(1, 1)}, 1);
   ASSERT_TRUE(alone.SetOwnMachine(7).ok());
   EXPECT_TRUE(alone.Shared().empty());
 
-  AccessList remover({Node(1, 1), Node(2, 2)}, 1);
-  AccessList laptop({Node(1, 1), Node(2, 2)}, 2);
+  AccessList remover({NodeGrant(1, 1), NodeGrant(2, 2)}, 1);
+  AccessList laptop({NodeGrant(1, 1), NodeGrant(2, 2)}, 2);
   ASSERT_TRUE(remover.Remove(Key(2), 100, true).ok());
   ASSERT_TRUE(laptop.SetOwnMachine(9).ok());
   ASSERT_TRUE(laptop.SetOwnMachine(8).ok());  // its disk has moved
   remover.Merge(DecodeGrants(EncodeGrants(0, laptop.RosterKeys()))->grants);
   EXPECT_EQ(Keys(remover), Numbers{1});
   EXPECT_EQ(remover.Leaving().at(0).machine, 8u);
-  EXPECT_EQ(remover.Add(Node(2, 2), 200)->machine, 8u);
+  EXPECT_EQ(remover.Add(NodeGrant(2, 2), 200)->machine, 8u);
 }
 
 TEST(AccessListTest, WhatOthersSayIsChecked) {
   AccessList list;
-  ASSERT_TRUE(list.Add(Node(1, 4), 77).ok());
+  ASSERT_TRUE(list.Add(NodeGrant(1, 4), 77).ok());
   ASSERT_TRUE(list.Add(Client(2, "laptop"), 78).ok());
   const Bytes encoded = EncodeGrants(9, list.Shared());
   const auto told = DecodeGrants(encoded);

@@ -8,16 +8,15 @@
 namespace kvfs::node {
 namespace {
 
-using client::Change;
 using test::SimNodes;
 
 class WatchTest : public ::testing::Test {
  protected:
   WatchTest() : one_(nodes_.client()), two_(nodes_.AnotherClient()) {
-    one_->SetChangeListener([this](const std::vector<Change>& changes) {
+    one_->SetChangeListener([this](const std::vector<client::Change>& changes) {
       told_one_.insert(told_one_.end(), changes.begin(), changes.end());
     });
-    two_->SetChangeListener([this](const std::vector<Change>& changes) {
+    two_->SetChangeListener([this](const std::vector<client::Change>& changes) {
       told_two_.insert(told_two_.end(), changes.begin(), changes.end());
     });
   }
@@ -38,8 +37,8 @@ class WatchTest : public ::testing::Test {
     told_two_.clear();
   }
   void Sleep(int64_t micros) { nodes_.Run(env::SleepFor(&nodes_.world().scheduler(), micros)); }
-  static bool Has(const std::vector<Change>& told, const Bytes& pk) {
-    return std::any_of(told.begin(), told.end(), [&](const Change& change) {
+  static bool Has(const std::vector<client::Change>& told, const Bytes& pk) {
+    return std::any_of(told.begin(), told.end(), [&](const client::Change& change) {
       return change.pk == pk && change.cks == std::vector<Bytes>{"a"};
     });
   }
@@ -47,8 +46,8 @@ class WatchTest : public ::testing::Test {
   SimNodes nodes_{11};
   client::ClusterClient* const one_;
   client::ClusterClient* const two_;
-  std::vector<Change> told_one_;
-  std::vector<Change> told_two_;
+  std::vector<client::Change> told_one_;
+  std::vector<client::Change> told_two_;
 };
 
 TEST_F(WatchTest, OthersAreToldAtOnceAndOnlyThey) {
@@ -72,7 +71,7 @@ TEST_F(WatchTest, WhatChangesBeforeTheNodesKnowIsToldToo) {
   }
   Sleep(100'000);
   for (int i = 0; i < 20; ++i) {
-    EXPECT_TRUE(std::any_of(told_two_.begin(), told_two_.end(), [&](const Change& change) {
+    EXPECT_TRUE(std::any_of(told_two_.begin(), told_two_.end(), [&](const client::Change& change) {
       return change.pk == "pk" + std::to_string(i);
     })) << i;
   }
@@ -124,7 +123,7 @@ TEST_F(WatchTest, LostNoticesAreNoticed) {
   }
   const auto knows_of_loss = [&] {
     return std::any_of(told_two_.begin(), told_two_.end(),
-                       [](const Change& change) { return change.pk.empty(); });
+                       [](const client::Change& change) { return change.pk.empty(); });
   };
   for (int i = 0; i < 100 && !knows_of_loss(); ++i) {
     (void)Put(one_, "pk", std::to_string(i)).status.ok();

@@ -15,7 +15,7 @@
 namespace kvfs::replication {
 namespace {
 
-constexpr Epoch kLater{9, 2};  // of somebody else
+constexpr Epoch kRival{9, 2};  // of somebody else
 
 // The other homes. They have no state of their own.
 class Script final : public Peers {
@@ -61,7 +61,7 @@ Result<Bytes> Grant(PkState state = {}) {
 }
 Result<Bytes> Deny() {
   pb::HomeReply reply;
-  *reply.mutable_promised() = ToProto(kLater);
+  *reply.mutable_promised() = ToProto(kRival);
   return reply.SerializeAsString();
 }
 Result<Bytes> Nothing() { return Status(Code::kOutcomeUnknown, "no answer"); }
@@ -164,7 +164,7 @@ TEST_F(PrimaryRulesTest, ADeposedPrimaryHandsOverWhatAHomeHasMissed) {
   env_.Advance(3'000'000);
   EXPECT_GE(Asked(Method::kRepair), 1u);  // whoever reigns now
   EXPECT_EQ(primary_.Hints().size(), 1u);
-  at_home = {kLater, 1};
+  at_home = {kRival, 1};
   env_.Advance(3'000'000);
   EXPECT_TRUE(primary_.Hints().empty());
 }
@@ -269,7 +269,7 @@ TEST_F(PrimaryRulesTest, ADenialEndsTheReignEvenIfAMajoritySaidYes) {
   env_.Advance(50'000);
   peers_.SetOthers([](env::NodeId, Method, const Bytes&) { return Grant(); });
   ASSERT_TRUE(Put(3, 1, "newer").decided());
-  EXPECT_GT(replica_.store.StateOf("pk")->epoch.number, kLater.number);
+  EXPECT_GT(replica_.store.StateOf("pk")->epoch.number, kRival.number);
   EXPECT_GT(replica_.store.StateOf("pk")->epoch, before);
 }
 

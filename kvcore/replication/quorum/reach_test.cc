@@ -7,15 +7,15 @@ namespace {
 
 constexpr int64_t kMillis = 1000;
 constexpr env::NodeId kSelf = 1;
-const std::vector<env::NodeId> kHomes = {1, 2, 3};
+const std::vector<env::NodeId> kReplicas = {1, 2, 3};
 
 class ReachTest : public ::testing::Test {
  protected:
   bool IsWithout(int64_t at_millis) {
-    return reach_.IsWithout(7, kHomes, kSelf, at_millis * kMillis);
+    return reach_.IsWithout(7, kReplicas, kSelf, at_millis * kMillis);
   }
   bool Asked(std::set<env::NodeId> sound, int64_t at_millis) {
-    return reach_.Asked(7, kHomes, kSelf, sound, (at_millis - 1) * kMillis, at_millis * kMillis);
+    return reach_.Asked(7, kReplicas, kSelf, sound, (at_millis - 1) * kMillis, at_millis * kMillis);
   }
 
   std::map<env::NodeId, PeerHealth> health_;

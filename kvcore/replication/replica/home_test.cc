@@ -12,7 +12,7 @@ namespace kvfs::replication {
 namespace {
 
 constexpr Epoch kFirst{1, 1};
-constexpr Epoch kSecond{2, 2};
+constexpr Epoch kNext{2, 2};
 
 class HomeTest : public ::testing::Test {
  protected:
@@ -42,12 +42,12 @@ class HomeTest : public ::testing::Test {
 };
 
 TEST_F(HomeTest, RefusesLowerEpochsFromThePromiseOn) {
-  EXPECT_TRUE(Must(replica_.home.Promise(Partition(), kSecond)).granted());
+  EXPECT_TRUE(Must(replica_.home.Promise(Partition(), kNext)).granted());
   const pb::HomeReply late = Must(replica_.home.Apply(Entry({}, {kFirst, 1}, "late")));
   EXPECT_FALSE(late.granted());
-  EXPECT_EQ(FromProto(late.promised()), kSecond);
+  EXPECT_EQ(FromProto(late.promised()), kNext);
   EXPECT_FALSE(Must(replica_.home.Promise(Partition(), kFirst)).granted());
-  EXPECT_TRUE(Must(replica_.home.Promise(Partition(), kSecond)).granted());
+  EXPECT_TRUE(Must(replica_.home.Promise(Partition(), kNext)).granted());
   EXPECT_EQ(replica_.store.StateOf("pk").value(), PkState{});
   // Another life of the home on the same store remembers it.
   Replica next({}, &store_, &peers_, &env_);
@@ -55,10 +55,10 @@ TEST_F(HomeTest, RefusesLowerEpochsFromThePromiseOn) {
 }
 
 TEST_F(HomeTest, WhatIsKeptNoMoreGoesWholeAndThePromiseStays) {
-  EXPECT_TRUE(Must(replica_.home.Apply(Entry({}, {kSecond, 1}, "1"))).applied());
+  EXPECT_TRUE(Must(replica_.home.Apply(Entry({}, {kNext, 1}, "1"))).applied());
   const std::function<bool()> no = [] { return false; };
   EXPECT_FALSE(*env_.Await(replica_.transfer.Discard("pk", no)));
-  EXPECT_EQ(replica_.store.StateOf("pk").value(), (PkState{kSecond, 1}));
+  EXPECT_EQ(replica_.store.StateOf("pk").value(), (PkState{kNext, 1}));
   const std::function<bool()> yes = [] { return true; };
   EXPECT_TRUE(*env_.Await(replica_.transfer.Discard("pk", yes)));
   EXPECT_EQ(replica_.store.StateOf("pk").value(), PkState{});
@@ -98,9 +98,9 @@ TEST_F(HomeTest, TakesAWholePkOver) {
   old.mutable_entries(0)->set_ck("b");
   EXPECT_TRUE(Must(replica_.home.Apply(old)).applied());
   const pb::HomeReply reply =
-      Must(replica_.transfer.Install("pk", kSecond, 1, {kFirst, 2}, {kSecond, 1}, false));
+      Must(replica_.transfer.Install("pk", kNext, 1, {kFirst, 2}, {kNext, 1}, false));
   EXPECT_TRUE(reply.granted() && reply.applied());
-  EXPECT_EQ(replica_.store.StateOf("pk").value(), (PkState{kSecond, 1}));
+  EXPECT_EQ(replica_.store.StateOf("pk").value(), (PkState{kNext, 1}));
   EXPECT_EQ(store_.Get(PkPrefix("pk") + "a").value(), "new");
   EXPECT_EQ(store_.Get(PkPrefix("pk") + "b").status().code(), Code::kNotFound);
 }
@@ -163,12 +163,12 @@ TEST_F(HomeTest, AnswersForNothingThatMayBeLost) {
   const auto refuses = [](const auto& reply) {
     return reply.status().code() == Code::kUnavailable;
   };
-  EXPECT_TRUE(refuses(env_.Await(replica.home.Promise(Partition(), kSecond))));
+  EXPECT_TRUE(refuses(env_.Await(replica.home.Promise(Partition(), kNext))));
   EXPECT_TRUE(refuses(env_.Await(replica.store.Promised(Partition()))));
-  EXPECT_TRUE(refuses(env_.Await(replica.home.State("pk", kSecond))));
+  EXPECT_TRUE(refuses(env_.Await(replica.home.State("pk", kNext))));
   EXPECT_TRUE(refuses(env_.Await(replica.home.Apply(Entry({kFirst, 1}, {kFirst, 2}, "2")))));
   EXPECT_TRUE(
-      refuses(env_.Await(replica.transfer.Install("pk", kSecond, 1, {}, {kSecond, 1}, false))));
+      refuses(env_.Await(replica.transfer.Install("pk", kNext, 1, {}, {kNext, 1}, false))));
   pb::ReadRequest read;
   read.set_pk("pk");
   EXPECT_TRUE(refuses(env_.Await(replica.home.Read(read))));
@@ -216,13 +216,13 @@ TEST_F(HomeTest, ListsItsPksByPagesAndRefusesWhatIsOlder) {
   }
   std::map<Bytes, PkState> found;
   pb::ListRequest request;
-  *request.mutable_epoch() = ToProto(kSecond);
+  *request.mutable_epoch() = ToProto(kNext);
   bool more = true;
   for (int page = 0; more; ++page) {
     ASSERT_LT(page, 10);
     const auto reply = env_.Await(replica.home.List(request));
     ASSERT_TRUE(reply.ok());
-    EXPECT_EQ(FromProto(reply->promised()), kSecond);
+    EXPECT_EQ(FromProto(reply->promised()), kNext);
     EXPECT_FALSE(reply->suspect());
     for (const pb::PkOf& one : reply->pks()) {
       EXPECT_TRUE(found.emplace(one.pk(), FromProto(one.state())).second);
