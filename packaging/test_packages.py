@@ -238,13 +238,21 @@ mount --rbind /dev "$root/dev"
 mount --rbind /sys "$root/sys"
 mount -t tmpfs tmpfs "$root/run"
 mount -t tmpfs tmpfs "$root/tmp"
-mkdir "$root/var/lib/kvfs-debs"
 shopt -s nullglob
+# The copy is of a machine on which kvfs was never installed or used.
+(cd "$root"
+ rm -rf var/lib/kvfs* root/kvfs etc/kvfs usr/sbin/mount*.kvfs \
+   usr/local/{bin,lib,libexec,share,share/doc,share/man/*,share/bash-completion/*}/kvfs* \
+   usr/local/share/zsh/*/_kvfs* {etc,usr/local/lib}/{systemd/*,systemd/*/*,sysusers.d,tmpfiles.d}/kvfs*
+ [ ! -e etc/fstab ] || sed -i '/[[:space:].]kvfs[[:space:]]/d' etc/fstab)
+mkdir "$root/var/lib/kvfs-debs"
 cp -r "$1"/*.deb "$1/test" "$root/var/lib/kvfs-debs"
 ip link set lo up
 cd "$root"
 pivot_root . mnt
 umount -l /mnt
+if [ -n "$(echo /var/lib/dpkg/info/kvfs*.list)" ]; then dpkg --purge kvfs kvfsd kvfs-admin >/dev/null; fi
+if id kvfs >/dev/null 2>&1; then userdel kvfs; fi
 touch /var/lib/kvfs-debs/entered
 if [ "$2" = systemd ]; then
   mount -t cgroup2 cgroup2 /sys/fs/cgroup
@@ -352,7 +360,7 @@ def main():
         for name in ("disk", "root"):
             os.mkdir(os.path.join(directory, name))
         # The copy has no /tmp of this machine, nor what is mounted here: there the sources may lie.
-        for file in ("packaging/test_packages.py", "tests/fuse/harness.py"):
+        for file in ("packaging/test_packages.py", "tests/fuse/harness.py", "tests/fuse/private_machine.py"):
             copy = os.path.join(directory, "test", file)
             os.makedirs(os.path.dirname(copy))
             shutil.copy(os.path.join(os.path.dirname(HERE), file), copy)

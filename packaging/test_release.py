@@ -18,7 +18,6 @@ sys.path.insert(0, str(HERE.parent / "tests" / "cluster"))
 import cluster_harness  # noqa: E402
 import harness  # noqa: E402
 import network  # noqa: E402
-import private_machine  # noqa: E402
 from joined_machines import eventually  # noqa: E402
 
 USER = 1000
@@ -40,7 +39,6 @@ class Release(unittest.TestCase):
         self.base = Path(cluster_harness.make_base())
         self.addCleanup(harness.tear_down, str(self.base))
         self.tarball = os.environ.get("KVFS_TARBALL") or self.make_tarball()
-        private_machine.enter()  # which hides the list of packages
         self.network = network.Network(2)
         self.addCleanup(self.network.close)
         given = os.environ.get("KVFS_ROOTS", "").split()

@@ -8,6 +8,7 @@ import unittest
 from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
+import harness
 import network
 from cluster_harness import CONTINUE, Cluster, binary, run, wait_for
 from joined_machines import eventually
@@ -90,4 +91,4 @@ class Content(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    harness.main()

@@ -12,7 +12,6 @@ from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
-import private_machine
 from joined_machines import JoinedMachines, eventually
 
 
@@ -21,7 +20,6 @@ class FailedSuspend(unittest.TestCase):
     def setUpClass(cls):
         if not os.path.isdir("/sys/power"):
             raise unittest.SkipTest("the kernel has no power management")
-        private_machine.enter()
         harness.run(["mount", "-t", "tmpfs", "tmpfs", "/sys/power"])
         os.mkdir("/sys/power/suspend_stats")
         cls.counter = os.open("/sys/power/suspend_stats/failed_freeze", os.O_CREAT | os.O_WRONLY)

@@ -12,7 +12,6 @@ import unittest
 import cluster_harness
 import harness
 import network
-import private_machine
 from cluster_harness import binary, read, wait_for, write
 
 NOBODY = 65534
@@ -34,7 +33,6 @@ class Household(unittest.TestCase):
     programs = {}  # by machine, the directory of another release's programs
 
     def setUp(self):
-        private_machine.enter()
         self.network = network.Network(self.count)
         self.addCleanup(self.network.close)
         self.base = cluster_harness.make_base()

@@ -8,7 +8,6 @@ from pathlib import Path
 import cluster_harness
 import harness
 import network
-import private_machine
 from ssh_server import SshServer
 
 GUIDE = Path(harness.SOURCE, "doc/guides/other-devices.md").read_text()
@@ -17,7 +16,6 @@ PHONE = 1234
 
 class Sftp(unittest.TestCase):
     def setUp(self):
-        private_machine.enter()
         self.base = Path(cluster_harness.make_base())
         self.addCleanup(harness.tear_down, str(self.base))
         self.network = network.Network(2)

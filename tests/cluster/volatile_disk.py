@@ -13,6 +13,12 @@ NO_LOG_FLUSH = 2
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 
 
+def restore_boot_id():
+    """The next test could mount nothing over a file that has been deleted."""
+    while harness.is_mounted(BOOT_ID):
+        harness.run(["umount", "--lazy", BOOT_ID])
+
+
 class VolatileDisk:
     """An ext4 at `path`. It changes the boot id, so use it only after private_machine.enter()."""
 
@@ -23,6 +29,7 @@ class VolatileDisk:
         self.device = harness.run(["findmnt", "-no", "SOURCE", path]).stdout.strip()
         # Otherwise the loop device would go with its mount, and another test could get its number.
         test.addCleanup(os.close, os.open(self.device, os.O_RDONLY))
+        test.addCleanup(restore_boot_id)
         self.reboot()
 
     def sync(self):

@@ -16,6 +16,7 @@ Environment:
                    they say about POSIX must hold there too
   KVFS_LONG        1: the large sizes, and more seeds
   KVFS_FIRST_SEED  N: random tests start at this seed; KVFS_SEEDS=A..B runs exactly those
+  KVFS_SEED_COUNT  N: each random test runs N seeds
   CI               true: a test that cannot mount fails instead of being skipped
 """
 
@@ -31,6 +32,9 @@ import sys
 import tempfile
 import time
 import unittest
+
+import private_machine
+from private_machine import mounts
 
 LOCAL = os.environ.get("KVFS_TEST_LOCAL") == "1"
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -72,7 +76,7 @@ def seeds(count):
             raise ValueError("KVFS_SEEDS must be A or A..B")
         return chosen
     first = int(os.environ.get("KVFS_FIRST_SEED", 1))
-    return range(first, first + count)
+    return range(first, first + int(os.environ.get("KVFS_SEED_COUNT", count)))
 
 
 def log(text):
@@ -105,16 +109,6 @@ def wait_for(what, condition, timeout=30):
 
 
 # ---- processes and mounts ---------------------------------------------------
-
-def mounts():
-    """(source, mountpoint, type) of everything mounted."""
-    found = []
-    with open("/proc/self/mounts", "rb") as file:  # a mount point need not be valid UTF-8
-        for line in file:
-            found.append(tuple(os.fsdecode(field.decode("unicode_escape").encode("latin-1"))
-                               for field in line.split(b" ")[:3]))
-    return found
-
 
 def is_mounted(path):
     return any(mountpoint == path for _, mountpoint, _ in mounts())
@@ -596,6 +590,8 @@ def prepare():
 def main():
     """Runs the tests of the module it is called from, or says why it cannot."""
     prepare()
+    if not LOCAL:
+        private_machine.hide_installed_programs(BIN)
     result = unittest.main(verbosity=2, exit=False, warnings=False).result
     for test, why in result.skipped:
         log(f"SKIPPED: {test}: {why}")

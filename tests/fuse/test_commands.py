@@ -9,7 +9,6 @@ import subprocess
 import unittest
 
 import harness
-import private_machine
 from harness import Mount, binary, run
 
 
@@ -248,7 +247,6 @@ class Commands(unittest.TestCase):
     def test_an_ordinary_user(self):
         if not shutil.which("fusermount3"):
             self.skipTest("no fusermount3")
-        private_machine.enter()
         home = os.path.join(self.base, "home")
         os.mkdir(home)
         for path in (home, self.mnt):

@@ -12,7 +12,6 @@ import time
 import unittest
 
 import harness
-import private_machine
 from harness import binary, run, wait_for
 
 DEAD = (errno.ENOTCONN, errno.ECONNABORTED, errno.EIO)
@@ -242,7 +241,6 @@ class Supervisor(unittest.TestCase):
     def test_the_mount_of_an_ordinary_user(self):
         if not shutil.which("fusermount3"):
             self.skipTest("no fusermount3")
-        private_machine.enter()
         os.mkdir(self.data)
         for path in (self.data, self.mnt):
             os.chown(path, 65534, 65534)  # fusermount3 wants a user that has a name: nobody

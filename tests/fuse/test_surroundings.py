@@ -8,7 +8,6 @@ import unittest
 from pathlib import Path
 
 import harness
-import private_machine
 from harness import binary, run
 
 NOBODY = 65534
@@ -41,7 +40,6 @@ def encrypt_with_fscrypt(directory):
 @unittest.skipIf(harness.LOCAL, "nothing to test without kvfs")
 class Surroundings(unittest.TestCase):
     def setUp(self):
-        private_machine.enter()
         self.base = Path(harness.make_base())
         self.addCleanup(harness.tear_down, str(self.base))
         self.home, self.state, self.mnt = (self.own(self.base / name) for name in ("alice", "state", "mnt"))
