@@ -149,9 +149,10 @@ set_tests_properties(packaging.check PROPERTIES LABELS packaging TIMEOUT 300)
 add_test(NAME packaging.compiler_cache COMMAND ${Python3_EXECUTABLE} -B ${here}/test_compiler_cache.py)
 set_tests_properties(packaging.compiler_cache PROPERTIES
   LABELS packaging TIMEOUT 600 COST 20 PROCESSORS 2 SKIP_RETURN_CODE 77)
-add_test(NAME packaging.quickstart COMMAND ${Python3_EXECUTABLE} -B ${here}/test_quickstart.py ${CMAKE_BINARY_DIR})
+add_test(NAME packaging.quickstart COMMAND ${Python3_EXECUTABLE} -B ${here}/test_quickstart.py)
 set_tests_properties(packaging.quickstart PROPERTIES
-  LABELS packaging TIMEOUT 600 COST 20 PROCESSORS 2 SKIP_RETURN_CODE 77)
+  LABELS packaging TIMEOUT 600 COST 40 PROCESSORS 2 SKIP_RETURN_CODE 77
+  ENVIRONMENT "KVFS_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 add_test(NAME packaging.release COMMAND ${Python3_EXECUTABLE} -B ${here}/test_release.py)
 set_tests_properties(packaging.release PROPERTIES
   LABELS packaging TIMEOUT 600 COST 30 PROCESSORS 2 SKIP_RETURN_CODE 77

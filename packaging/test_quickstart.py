@@ -1,22 +1,36 @@
-"""packaging/quickstart, without its build, in a copy of this machine's root (see test_packages.py).
-
-    test_quickstart.py BUILD_DIRECTORY
-"""
+"""packaging/quickstart, without its build, in a copy of this machine's root (see test_packages.py)."""
 
 import os
+import shlex
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
-from test_packages import HERE, Machine, require_mounting
+from test_packages import HERE, Machine  # first: it puts harness on the path
+
+import harness
 
 QUICKSTART = "/var/lib/kvfs-debs/test/packaging/quickstart"
+# Each prints the output of a shell command, in one of the two kinds of machine that tests get.
+IN_PRIVATE_MACHINE = """
+import private_machine, subprocess, sys
+private_machine.hide_installed_programs("/")
+subprocess.run(["bash", "-c", sys.argv[1]])
+"""
+IN_COPY = """
+import os, subprocess, sys, test_packages
+for name in ("disk", "root", "test"):
+    os.makedirs(f"/tmp/copy/{name}")
+machine = test_packages.Machine("/tmp/copy", "none")
+assert machine.is_up("none")
+print(machine.run("bash", "-c", sys.argv[1], stderr=subprocess.DEVNULL).stdout, end="")
+machine.end()
+"""
 
 
 class Quickstart(unittest.TestCase):
-    build = ""
+    build = os.path.dirname(os.path.abspath(harness.BIN))
 
     def setUp(self):
         directory = tempfile.mkdtemp(prefix="kvfs-quickstart.", dir="/var/tmp")
@@ -37,13 +51,17 @@ class Quickstart(unittest.TestCase):
             self.skipTest("no systemd in a namespace here")
         if self.machine.run("test", "-d", self.build, "-a", "-d", HERE).returncode != 0:
             self.skipTest("the sources or the build are not on the root filesystem")
-        self.shell("mkdir -p /var/lib/kvfs && mount -t tmpfs store /var/lib/kvfs")
+        self.shell("mkdir /var/lib/kvfs && mount -t tmpfs store /var/lib/kvfs")
 
     def shell(self, command):
         done = self.machine.run("env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "HOME=/root",
                                 "bash", "-ec", command)
         self.assertEqual(done.returncode, 0, f"{command}\n{done.stdout}")
         return done.stdout
+
+    def python(self, directory, program, argument):
+        return self.shell(shlex.join(["env", "-C", f"{HERE}/../{directory}", "python3", "-Bc", program,
+                                      argument]))
 
     def test_installs_what_the_manual_uses_and_removes_it_again(self):
         self.start_machine()
@@ -63,6 +81,44 @@ class Quickstart(unittest.TestCase):
         self.shell(f"{QUICKSTART} --down; ! mountpoint {path}; test -e /var/lib/kvfs/FORMAT")
         self.assertEqual(self.shell("find /usr/local/{bin,lib/systemd,share} /usr/sbin /etc/systemd "
                                     "-name '*kvfs*'"), "")
+
+    def test_down_finds_a_folder_whose_store_is_not_the_default_one(self):
+        self.start_machine()
+        self.shell(f"{QUICKSTART} /srv/first; kvfs umount /srv/first")
+        store = "/var/lib/kvfs-stores/srv-second"
+        self.assertIn(f"its data lies in {store}\n", self.shell(f"{QUICKSTART} /srv/second"))
+        self.assertIn(f"still in {store};", self.shell(f"echo kept > /srv/second/file; {QUICKSTART} --down"))
+        self.assertEqual(self.shell("findmnt -t fuse.kvfs || ls /usr/local/bin/kvfs* 2>/dev/null || :"), "")
+        self.assertEqual(self.shell(f"{QUICKSTART} /srv/second >/dev/null 2>&1; cat /srv/second/file"),
+                         "kept\n")
+
+    def test_down_changes_nothing_while_kvfs_serves_anything_else(self):
+        self.start_machine()
+        self.shell(f"{QUICKSTART} /srv/files; mkdir '/srv/my notes'; kvfs mount '/srv/my notes'")
+        self.assertIn("\n  /srv/my notes\n", self.shell(f"! {QUICKSTART} --down"))
+        self.shell("kvfs umount '/srv/my notes'; systemctl start kvfsd")
+        self.assertIn("the service kvfsd runs", self.shell(f"! {QUICKSTART} --down"))
+        self.assertIn("  /srv/files\n", self.shell(f"! {QUICKSTART} --down /srv/mistyped"))
+        self.shell("mountpoint /srv/files; kvfs status /srv/files; systemctl stop kvfsd")
+        self.assertIn("removed kvfs", self.shell(f"{QUICKSTART} --down"))
+
+    def test_down_stops_a_cluster_and_keeps_its_data(self):
+        self.start_machine()
+        self.shell(f"{QUICKSTART} --nodes 3 /srv/files; echo kept > /srv/files/file; {QUICKSTART} --down")
+        self.assertEqual(self.shell("findmnt -t fuse.kvfs || pgrep kvfsd || :"), "")
+        self.shell(f"{QUICKSTART} --nodes 3 /srv/files; grep kept /srv/files/file")
+
+    def test_other_tests_see_nothing_of_the_quickstart(self):
+        self.start_machine()
+        self.shell(f"{QUICKSTART}; kvfs enable ~/kvfs")
+        programs = "find /var/lib /usr/local/bin /usr/sbin -maxdepth 1 -name '*kvfs*' ! -name kvfs-debs"
+        on_mounts = f"{programs}; findmnt -t fuse.kvfs; find /run/systemd /etc/kvfs -mindepth 1"
+        in_copy = f"{programs}; find /etc/systemd /usr/local/{{lib/systemd,share}} -name '*kvfs*'; ls ~/kvfs"
+        for traces in (on_mounts, in_copy):
+            self.assertIn("kvfs", self.shell(f"set +e; {traces}; :"))
+        self.assertEqual(self.python("tests/fuse", IN_PRIVATE_MACHINE, on_mounts), "")
+        self.assertEqual(self.python("packaging", IN_COPY, in_copy), "")
+        self.shell("kvfs status ~/kvfs")
 
     def test_adopt_enables_the_folder_and_leave_undoes_that(self):
         self.start_machine()
@@ -90,6 +146,5 @@ class Quickstart(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    Quickstart.build = os.path.abspath(sys.argv.pop(1))
-    require_mounting(os.path.join(Quickstart.build, "bin", "kvfs"))
+    harness.require_mounting()
     unittest.main(verbosity=2)
