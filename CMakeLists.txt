@@ -75,6 +75,9 @@ pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(TOMLPLUSPLUS REQUIRED IMPORTED_TARGET tomlplusplus)
 find_library(SNAPPY_LIBRARY snappy REQUIRED)
 find_library(UTF8PROC_LIBRARY utf8proc REQUIRED)
+if(NOT KVFS_SANITIZE)
+  find_library(TCMALLOC_LIBRARY tcmalloc_minimal REQUIRED)
+endif()
 
 # Installing takes what is built, and builds nothing.
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)

@@ -28,7 +28,6 @@ endforeach()
 # The daemons allocate some hundred small objects for an operation, and buffers of 128 KiB that one
 # thread makes and another frees; glibc is slow at both. The sanitizers bring an allocator of their own.
 if(NOT KVFS_SANITIZE)
-  find_library(TCMALLOC_LIBRARY tcmalloc_minimal REQUIRED)
   target_link_libraries(kvfs PRIVATE ${TCMALLOC_LIBRARY})
   target_link_libraries(kvfsd PRIVATE ${TCMALLOC_LIBRARY})
 endif()

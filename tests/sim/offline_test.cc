@@ -110,7 +110,8 @@ class Worker {
     const int64_t took = now - std::exchange(began_, now);
     if (!error.ok() || took > 5 * kSecond) {
       problems.push_back(what + ": errno " + std::to_string(error.value()) + " after " +
-                         std::to_string(took / kMillis) + " ms, at " + std::to_string(now / kMillis));
+                         std::to_string(took / kMillis) + " ms, at " +
+                         std::to_string(now / kMillis));
     }
   }
 

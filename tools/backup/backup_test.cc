@@ -9,6 +9,7 @@
 #include <fstream>
 #include <map>
 #include <set>
+#include <sstream>
 
 #include "tests/support/noise.h"
 #include "tests/support/directory_source.h"
@@ -28,8 +29,9 @@ void WriteFile(const std::string& path, const Bytes& content) {
 }
 
 Bytes ReadFile(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
+  std::ostringstream content;
+  content << std::ifstream(path, std::ios::binary).rdbuf();
+  return std::move(content).str();
 }
 
 // Everything of a tree that a backup keeps.

@@ -13,7 +13,8 @@ FileEvent EventOn(EventKind kind, Ino ino, Ino parent = 1) {
 
 TEST(EventQueue, WritesCoalesceAndFollowTheMoveOfTheirFile) {
   EventQueue queue;
-  for (const EventKind kind : {EventKind::kCreate, EventKind::kWrite, EventKind::kWrite, EventKind::kMove, EventKind::kWrite}) {
+  for (const EventKind kind : {EventKind::kCreate, EventKind::kWrite, EventKind::kWrite,
+                               EventKind::kMove, EventKind::kWrite}) {
     EXPECT_TRUE(queue.Push(EventOn(kind, 7)));
   }
   for (const EventKind kind : {EventKind::kCreate, EventKind::kMove, EventKind::kWrite}) {
