@@ -390,6 +390,30 @@ class Failures(unittest.TestCase):
         self.fail(f"the content is not in the blob files of node {node}")
 
 
+class Space(unittest.TestCase):
+    def space_for(self, files):
+        """Returns the bytes that a standalone store takes for these contents, without its reserve."""
+        mount = harness.Mount().start()
+        self.addCleanup(mount.close)
+        for number, content in enumerate(files):
+            with open(os.path.join(mount.path, str(number)), "wb") as file:
+                file.write(content)
+        mount.remount()
+        for number, content in enumerate(files):
+            with open(os.path.join(mount.path, str(number)), "rb") as file:
+                self.assertTrue(file.read() == content)
+        return mount.disk_use() - os.path.getsize(os.path.join(mount.data, "RESERVE"))
+
+    def test_content_is_compressed(self):
+        text = b"".join(b"%08d: each line has its own number, and then the same words\n" % number
+                        for number in range(500_000))
+        self.assertLess(self.space_for([text]), len(text) / 3)
+
+    def test_equal_content_is_stored_once(self):
+        noise = os.urandom(8 << 20)
+        self.assertAlmostEqual(self.space_for([noise] * 4) / len(noise), 1, delta=0.5)
+
+
 class Partition(unittest.TestCase):
     def test_what_both_sides_did_is_kept(self):
         machines = network.Network(3)
