@@ -22,6 +22,7 @@ IN_COPY = """
 import os, subprocess, sys, test_packages
 for name in ("disk", "root", "test"):
     os.makedirs(f"/tmp/copy/{name}")
+os.remove("/var/lib/kvfs-debs/entered")  # or the new copy would seem to be up already
 machine = test_packages.Machine("/tmp/copy", "none")
 assert machine.is_up("none")
 print(machine.run("bash", "-c", sys.argv[1], stderr=subprocess.DEVNULL).stdout, end="")

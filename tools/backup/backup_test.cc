@@ -87,6 +87,11 @@ class BackupTest : public ::testing::Test {
     EXPECT_EQ(chmod((source + "/small").c_str(), 0400), 0);
     EXPECT_EQ(chmod((source + "/sub").c_str(), 0555), 0);
   }
+  // Only root can empty a directory that has no write permission.
+  void RemoveRestored() {
+    chmod((directory / "restored/sub").c_str(), 0755);
+    stdfs::remove_all(directory / "restored");
+  }
   ~BackupTest() override {
     for (const std::string& top : {source, directory / "restored"}) {
       chmod((top + "/sub").c_str(), 0755);
@@ -212,7 +217,7 @@ TEST_F(BackupTest, DamageIsNamed) {
   EXPECT_EQ(loaded->damaged.size(), 2u);  // the twins
 
   // One that is interrupted behind them names them when it goes on.
-  stdfs::remove_all(directory / "restored");
+  RemoveRestored();
   std::atomic<bool> cancelled{false};
   LoadRequest request;
   request.name = "one";
@@ -231,14 +236,14 @@ TEST_F(BackupTest, DamageIsNamed) {
   const std::string frames = directory / "backups/backups/one.kvfsb";
   stdfs::resize_file(frames, stdfs::file_size(frames) - 3);
   EXPECT_EQ(Verify().problems.size(), 2u);
-  stdfs::remove_all(directory / "restored");
+  RemoveRestored();
   EXPECT_EQ(LoadFrom("one").error().code(), Code::kCorruption);
 }
 
 // What a hostile backup might say: nothing lands outside the directory.
 TEST_F(BackupTest, NamesStayInside) {
   for (const std::string name : {"..", "a/b", "", "."}) {
-    stdfs::remove_all(directory / "restored");
+    RemoveRestored();
     stdfs::remove_all(directory / "backups");
     const auto repository = Repository::Open(directory / "backups", true);
     ASSERT_TRUE(repository.ok());
