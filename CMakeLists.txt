@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 4.4)
-project(kvfs VERSION 0.6.0 LANGUAGES CXX)
+project(kvfs VERSION 0.7.0 LANGUAGES CXX)
 
 # Clang builds the fuzzers, with GCC's standard library.
 set(oldest_GNU 16)

@@ -18,9 +18,11 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
 # As in doc/operations/upgrading.md.
-COMMITS = {"0.1": "8a5aa48", "0.2": "c530179", "0.3": "b97be1e", "0.4": "04a81e07", "0.5": "7bb5ec22"}
+COMMITS = {"0.1": "8a5aa48", "0.2": "c530179", "0.3": "b97be1e", "0.4": "04a81e07", "0.5": "7bb5ec22",
+           "0.6": "4a666acf"}
 PREVIOUS = list(COMMITS)[-1]
-COMPILER = "g++-12"  # these releases were built with it, and take every warning for an error
+# They were built with it, and take every warning for an error.
+NEED_GCC_12 = ("0.1", "0.2", "0.3", "0.4", "0.5")
 PROGRAMS = ("kvfs", "kvfsd", "kvfs-admin")
 
 
@@ -37,9 +39,10 @@ def build(version: str, target: Path) -> None:
         archive = subprocess.run(["git", "-C", SOURCE, "archive", COMMITS[version]], stdout=subprocess.PIPE,
                                  check=True).stdout
         subprocess.run(["tar", "-x"], input=archive, cwd=source, check=True)
+        compiler = ["-DCMAKE_CXX_COMPILER=g++-12"] if version in NEED_GCC_12 else []
         # Without optimisation, which is quicker to compile.
-        subprocess.run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS=-O0",
-                        f"-DCMAKE_CXX_COMPILER={COMPILER}"], cwd=source, check=True)
+        subprocess.run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS=-O0", *compiler], cwd=source,
+                       check=True)
         subprocess.run(["cmake", "--build", "build/release", f"-j{len(os.sched_getaffinity(0))}",
                         "--target", *PROGRAMS], cwd=source, check=True)
         shutil.move(Path(source, "build/release/bin"), target)

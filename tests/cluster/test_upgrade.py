@@ -1,4 +1,5 @@
-"""Today's programs replace those of an earlier release. The two refuse each other, and nothing is lost.
+"""Today's programs replace those of an earlier release. Nothing is lost, and the two work together only if
+they have the same protocol number.
 
 A test is skipped unless KVFS_RELEASES has the programs of its release; releases.py builds them."""
 
@@ -24,6 +25,26 @@ class Servers(unittest.TestCase):
 
     def test_from_0_5(self):
         self.upgrade_from("0.5")
+
+    def test_from_0_6_one_node_at_a_time(self):
+        old = programs_of("0.6")
+        cluster = Cluster(3)
+        self.addCleanup(cluster.close)
+        cluster.previous, cluster.old_nodes = old, {1, 2, 3}
+        cluster.start_all().wait_until_all_count()
+        with mock.patch.object(harness, "BIN", old):
+            mount = cluster.mount("old")
+        for node in (1, 2, 3):
+            cluster.stop(node)
+            write(os.path.join(mount.path, str(node)), f"without {node}" * 9999)
+            cluster.old_nodes.remove(node)
+            cluster.start(node).wait_until_all_count()
+            cluster.admin(node, "wait-converged")
+        new = cluster.mount("new")
+        for node in (1, 2, 3):
+            self.assertEqual(read(os.path.join(new.path, str(node))), f"without {node}" * 9999)
+        mount.stop()
+        new.stop()
 
     def upgrade_from(self, version):
         old = programs_of(version)
@@ -77,6 +98,26 @@ class OldHousehold(test_joining.Household):
         self.admin(1, "wait-converged", "--timeout", "100")
         for machine in (2, 3):
             harness.compare_trees(self, self.path(1), self.path(machine), times=False)
+
+
+class LocalFirstFrom06(OldHousehold):
+    version = "0.6"
+
+    def test_upgraded_machine_keeps_syncing_with_the_others(self):
+        self.join(3, self.invite())
+        write(self.path(1, "both"), "old")
+        self.assert_one_tree()
+        self.network.partition([1], [2], [3])
+        for machine in (1, 2):
+            write(self.path(machine, "both"), f"by {machine}")
+        self.lose(1)
+        self.start(1, harness.BIN)
+        self.network.heal()
+        for machine in (1, 2, 3):
+            write(self.path(machine, f"from-{machine}"), str(machine) * 99999)
+        self.assert_one_tree()
+        self.assertEqual(sorted(map(read, glob.glob(self.path(3, "both*")))), ["by 1", "by 2"])
+        self.assertEqual(len(glob.glob(self.path(3, "from-*"))), 3)
 
 
 class LocalFirstFrom05(OldHousehold):

@@ -25,6 +25,7 @@ FORMAT_4 = os.path.join(HERE, "formats", "4")
 FORMAT_5 = os.path.join(HERE, "formats", "5")
 FORMAT_6 = os.path.join(HERE, "formats", "6")
 LARGE_BRANCH_FILES = 1200  # of 4 KiB; a branch has a log from 4 MiB on
+VAULT = "/var/lib/vault"  # stores remember the path, and each test has a /var/lib of its own
 CLUSTER_NAME = "compat"
 ENCRYPTION_KEY = "0123456789abcdef" * 4  # protects nothing but the fixture
 

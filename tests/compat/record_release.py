@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 import os
 import random
+import shutil
 import struct
 import sys
 from typing import Any, Callable
@@ -18,8 +19,9 @@ from typing import Any, Callable
 import fixtures
 import harness
 import interface
+import interrupted
 import sharded
-from cluster_harness import Cluster
+from cluster_harness import CONTINUE, Cluster
 from fixtures import admin_json, describe
 from harness import Mount, binary, run, wait_for
 
@@ -159,10 +161,15 @@ def diverge(cluster: Cluster, left: Mount, right: Mount,
     os.mkdir(os.path.join(left.path, "apart"))
     for name in ("both", "deleted"):
         put(os.path.join(left.path, "apart", name), b"old\n")
+    # A local-first machine can show the time of an arrival as a directory's mtime, until that is set.
+    cluster.admin(1, "wait-converged")
+    for name in ("files", "names", "limited"):
+        os.utime(os.path.join(left.path, name), (10**9, 10**9))
     state = state_of(left, "patch")
     state["tree"] = {path: facts for path, facts in state["tree"].items()
                      if not path.startswith("apart")}
     cluster.admin(1, "wait-converged")
+    wait_for("both machines to show one tree", lambda: state["tree"].items() <= describe(right.path).items())
     cluster.network.partition([1], [node for node in cluster.addresses if node != 1])
     after_cut()
     for side, mount in (("left", left), ("right", right)):
@@ -190,8 +197,8 @@ def record_cluster(release: str) -> None:
     """Records three nodes that were started with --members; node 1 has unmerged work."""
     with fixtures.machines(3) as cluster:
         cluster.start_all().wait_until_all_count()
-        state = diverge(cluster, cluster.mount("left", options=("-o", "trash=7")),
-                        cluster.mount("right", machine=2))
+        state = diverge(cluster, cluster.mount("left", options=("-o", "trash=7", *CONTINUE)),
+                        cluster.mount("right", machine=2, options=CONTINUE))
         for node in cluster.addresses:
             cluster.stop(node)
         save(release, "cluster", cluster.base, ["node1", "node2", "node3"], state)
@@ -205,8 +212,8 @@ def record_sharded(release: str) -> None:
         populate(left.path)
         state = state_of(left, "patch")
         left.stop()  # its trash may lie on the other half
-        state |= sharded.work_apart(cluster, cluster.mount("left"),
-                                    cluster.mount("right", machine=sharded.RIGHT[0]))
+        state |= sharded.work_apart(cluster, cluster.mount("left", options=CONTINUE),
+                                    cluster.mount("right", machine=sharded.RIGHT[0], options=CONTINUE))
         for node in cluster.addresses:
             cluster.stop(node)
         save(release, "sharded", cluster.base, [f"node{node}" for node in cluster.addresses], state)
@@ -219,8 +226,8 @@ def record_machines(release: str) -> None:
         alone = Mount(base=os.path.join(cluster.base, "machine1"), data=cluster.data(1)).start()
         put(os.path.join(alone.path, "from the standalone store"), chunks("alone", 1))
         alone.stop()
-        left = fixtures.listening_mount(cluster, 1, "-o", "trash=7")
-        right = fixtures.listening_mount(cluster, 2, "--join", cluster.addresses[1])
+        left = fixtures.listening_mount(cluster, 1, "-o", "trash=7", *CONTINUE)
+        right = fixtures.listening_mount(cluster, 2, "--join", cluster.addresses[1], *CONTINUE)
 
         def has_joined() -> bool:
             moves = json.loads(cluster.admin(1, "transfers", "--json"))
@@ -253,6 +260,47 @@ def record_joined(release: str) -> None:
         save(release, "joined", cluster.base, ["node1", "node2"], {**state, "token": token})
 
 
+def record_interrupted(release: str) -> None:
+    """Records two machines, of which the second was killed during a burst and with files held."""
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        first, second = cluster.set_up()
+        put(os.path.join(first.path, "overwritten"), b"old\n")
+        cluster.kvfs(1, "sync", first.path)
+        wait_for("the file", lambda: os.path.exists(os.path.join(second.path, "overwritten")))
+        digests = interrupted.kill_in_burst_and_hold(second)
+        assert os.path.getsize(os.path.join(first.path, "overwritten")) == 4, "the file was not held"
+        first.stop()
+        save(release, "interrupted", cluster.base, ["node1", "node2"], {"sha256": digests, "tree": {}})
+
+
+def record_vault(release: str) -> None:
+    """Records a vault and two machines that are apart. One has a change to upload, and one an upload to
+    read."""
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        first, second = cluster.set_up()
+        phrase = os.path.join(cluster.base, "phrase")
+        run("mkdir notes; echo old > notes/a; echo gone > deleted; yes chunks | head -c 300K > large",
+            cwd=first.path)
+        for number, mount in enumerate((first, second), 1):
+            cluster.kvfs(number, "vault", "add", "--phrase-file", phrase, fixtures.VAULT, mount.path)
+        cluster.admin(1, "wait-converged")
+        cluster.network.partition([1], [2])
+        wait_until_apart([first, second])
+        run("mv notes/a notes/b; rm deleted; yes second | head -c 200K > from-second", cwd=second.path)
+        cluster.kvfs(2, "sync", second.path)
+        second.stop()
+        cluster.kvfs(1, "sync", first.path)
+        run("echo more >> large; chmod 600 large; ln -s notes/b link", cwd=first.path)
+        cluster.kvfs(1, "sync", first.path)
+        with open(phrase) as file:
+            state = {"phrase": file.read().strip(), "tree": describe(first.path)}
+        shutil.move(fixtures.VAULT, os.path.join(cluster.base, "vault"))  # as if it were unplugged
+        put(os.path.join(first.path, "not uploaded"), chunks("not uploaded", 2))
+        state["not_uploaded"] = describe(first.path)["not uploaded"]
+        first.stop()
+        save(release, "vault", cluster.base, ["node1", "node2", "vault"], state)
+
+
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
@@ -269,6 +317,8 @@ def main() -> None:
     record_sharded(release)
     record_machines(release)
     record_joined(release)
+    record_interrupted(release)
+    record_vault(release)
     with open(os.path.join(release, "interface.txt"), "w") as file:
         file.writelines(line + "\n" for line in sorted(interface.collect(release)))
 

@@ -4,6 +4,7 @@ import errno
 import glob
 import json
 import os
+import shutil
 import unittest
 
 import fixtures
@@ -14,13 +15,19 @@ from fixtures import admin_json, describe
 from harness import Mount, binary, run, wait_for
 
 
-def for_each_release(test):
-    def run_all(self):
-        self.assertTrue(fixtures.releases())
-        for release in fixtures.releases():
-            with self.subTest(release=os.path.basename(release)):
-                test(self, release)
-    return run_all
+def for_each_release_with(fixture):
+    def decorate(test):
+        def run_all(self):
+            releases = [one for one in fixtures.releases() if os.path.exists(f"{one}/{fixture}.json")]
+            self.assertTrue(releases)
+            for release in releases:
+                with self.subTest(release=os.path.basename(release)):
+                    test(self, release)
+        return run_all
+    return decorate
+
+
+for_each_release = for_each_release_with("standalone")
 
 
 class StoreChecks(unittest.TestCase):
@@ -201,9 +208,10 @@ class Stores(StoreChecks):
             cluster.wait_until_all_count()
             self.check_merged(cluster, mounts, state)
 
-    def test_six_nodes_with_unmerged_branches_and_open_intents(self):
+    @for_each_release_with("sharded")
+    def test_six_nodes_with_unmerged_branches_and_open_intents(self, release):
         with fixtures.machines(sharded.NODES) as cluster:
-            state = fixtures.unpack(os.path.join(fixtures.RELEASES, "0.5"), "sharded", cluster.base)
+            state = fixtures.unpack(release, "sharded", cluster.base)
             cluster.start_all().wait_until_all_count()
             mount = cluster.mount()
             cluster.admin(1, "wait-converged", "--timeout", "120")
@@ -284,6 +292,9 @@ class JoinedStores(StoreChecks):
     def test_joined_machines_of_0_5(self):
         self.check_joined(os.path.join(fixtures.RELEASES, "0.5"))
 
+    def test_joined_machines_of_0_6(self):
+        self.check_joined(os.path.join(fixtures.RELEASES, "0.6"))
+
     def test_joined_machines_of_format_5(self):
         self.check_joined(fixtures.FORMAT_5)
 
@@ -344,6 +355,67 @@ class JoinedStores(StoreChecks):
             for name, state in {"absent": b"none", "cached": b"all", "pinned": b"all,pinned"}.items():
                 self.assertEqual(os.getxattr(os.path.join(thin, name), "user.kvfs.cached"), state, name)
             self.assertEqual([name for name in os.listdir(full) if name.endswith(".env")], ["shared.env"])
+
+
+class InterruptedStores(StoreChecks):
+    def assert_files(self, root, digests):
+        found = describe(root)
+        self.assertEqual({name: found.get(name, {}).get("sha256") for name in digests}, digests)
+
+    @for_each_release_with("interrupted")
+    def test_burst_and_held_files_reach_the_other_machine(self, release):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            state = fixtures.unpack(release, "interrupted", cluster.base)
+            second = cluster.machine(2).start()
+            self.assert_files(second.path, state["sha256"])
+            first = cluster.machine(1).start()
+            cluster.wait_until_all_count()
+            cluster.kvfs(2, "sync", second.path)
+            cluster.admin(1, "wait-converged")
+            self.assertEqual(describe(first.path), describe(second.path))
+            self.assert_files(first.path, state["sha256"])
+            self.assertEqual(glob.glob(first.path + "/*conflict*"), [])
+            self.assert_sound(second)
+
+    @for_each_release_with("interrupted")
+    def test_burst_and_held_files_are_exported(self, release):
+        with fixtures.scratch() as base:
+            state = fixtures.unpack(release, "interrupted", base)
+            self.assertEqual(admin_json("export", base + "/node2", base + "/out")["problems"], [])
+            self.assert_files(base + "/out", state["sha256"])
+
+
+class Vaults(StoreChecks):
+    def assert_recovered(self, place, phrase, tree):
+        with fixtures.scratch() as base:
+            run([binary("kvfs"), "recover", place, base + "/out"], input=phrase)
+            self.assert_tree(base + "/out", tree)
+
+    @for_each_release_with("vault")
+    def test_recovery(self, release):
+        with fixtures.scratch() as base:
+            state = fixtures.unpack(release, "vault", base)
+            self.assert_recovered(base + "/vault", state["phrase"], state["tree"])
+
+    @for_each_release_with("vault")
+    def test_machines_that_are_apart_keep_syncing_through_it(self, release):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            state = fixtures.unpack(release, "vault", cluster.base)
+            shutil.move(cluster.base + "/vault", fixtures.VAULT)
+            try:
+                cluster.network.partition([1], [2])
+                first, second = cluster.machine(1).start(), cluster.machine(2).start()
+                for number, mount in ((1, first), (2, second)):
+                    cluster.kvfs(number, "sync", mount.path)
+                self.assert_tree(second.path, {**state["tree"], "not uploaded": state["not_uploaded"]})
+                write(second.path + "/today", "today\n" * 9999)
+                for number, mount in ((2, second), (1, first)):
+                    cluster.kvfs(number, "sync", mount.path)
+                self.assertEqual(read(first.path + "/today"), "today\n" * 9999)
+                cluster.kvfs(1, "vault", "check", first.path)
+                self.assert_recovered(fixtures.VAULT, state["phrase"], describe(second.path))
+            finally:
+                shutil.rmtree(fixtures.VAULT)
 
 
 if __name__ == "__main__":
