@@ -12,14 +12,17 @@ KVFS_BUILD_PACKAGES=(
   libcli11-dev libspdlog-dev libfmt-dev nlohmann-json3-dev libzmq3-dev cppzmq-dev
   libtomlplusplus-dev libgoogle-perftools-dev
 )
-# To build the tests, and the programs that they drive a mount with.
+# To build the tests, and the programs that those of the default check drive a mount with.
 KVFS_TEST_PACKAGES=(
-  libgtest-dev libgmock-dev libsqlite3-dev
-  python3 tar rsync git sqlite3 fio attr acl libacl1-dev e2fsprogs xfsprogs util-linux procps psmisc
-  strace iproute2 nftables dpkg-dev systemd man-db zsh chromium fonts-dejavu-core inotify-tools
-  vde-switch vde-wirefilter iputils-ping python3-lmdb python3-plyvel faketime borgbackup rocksdb-tools
-  openssh-client libwrap0 restic dbus-daemon dbus-bin python3-gi python3-dbusmock syncthing notmuch
-  exfat-fuse exfatprogs rclone
+  libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev
+  python3 tar git sqlite3 attr acl e2fsprogs util-linux procps psmisc iproute2 nftables
+  systemd man-db chromium fonts-dejavu-core inotify-tools openssh-client libwrap0
+  dbus-daemon dbus-bin python3-gi python3-dbusmock python3-plyvel faketime
+)
+# What the other tests need.
+KVFS_MORE_TEST_PACKAGES=(
+  rsync fio xfsprogs strace dpkg-dev zsh vde-switch vde-wirefilter iputils-ping python3-lmdb
+  borgbackup rocksdb-tools restic syncthing notmuch exfat-fuse exfatprogs rclone
 )
 KVFS_LINT_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev
