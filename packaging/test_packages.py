@@ -362,7 +362,7 @@ def main():
         # The copy has no /tmp of this machine, nor what is mounted here: there the sources may lie.
         for file in ("packaging/test_packages.py", "tests/fuse/harness.py", "tests/fuse/private_machine.py"):
             copy = os.path.join(directory, "test", file)
-            os.makedirs(os.path.dirname(copy))
+            os.makedirs(os.path.dirname(copy), exist_ok=True)
             shutil.copy(os.path.join(os.path.dirname(HERE), file), copy)
         status = test_in_copy(directory, "systemd")
         if status is None:
