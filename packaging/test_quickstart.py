@@ -103,9 +103,23 @@ class Quickstart(unittest.TestCase):
         self.shell("mountpoint /srv/files; kvfs status /srv/files; systemctl stop kvfsd")
         self.assertIn("removed kvfs", self.shell(f"{QUICKSTART} --down"))
 
+    def test_down_strands_no_adopted_folder_and_takes_no_mistyped_one(self):
+        self.start_machine()
+        self.shell(f"mkdir /srv/empty; {QUICKSTART} --down /srv/empty; test -d /srv/empty")
+        self.shell(f"mkdir /srv/real /srv/Bücher; ln -s real /srv/link; {QUICKSTART} /srv/link")
+        self.shell("echo kept > /srv/Bücher/file; kvfs adopt /srv/Bücher")
+        self.assertIn("serves:\n  /srv/Bücher\n", self.shell(f"! {QUICKSTART} --down"))
+        self.shell("kvfs umount /srv/Bücher")
+        self.assertIn("at boot:\n  /srv/Bücher\n", self.shell(f"! {QUICKSTART} --down"))
+        self.shell("kvfs mount /srv/Bücher; kvfs leave /srv/Bücher; kvfs umount /srv/real")
+        self.assertIn("folder is /srv/link", self.shell(f"! {QUICKSTART} --down /srv/empty"))
+        self.assertIn("'/srv/link' mounts it again", self.shell(f"{QUICKSTART} --down"))
+        self.shell("grep kept /srv/Bücher/file; test -d /srv/empty")
+
     def test_down_stops_a_cluster_and_keeps_its_data(self):
         self.start_machine()
-        self.shell(f"{QUICKSTART} --nodes 3 /srv/files; echo kept > /srv/files/file; {QUICKSTART} --down")
+        self.shell(f"{QUICKSTART} --nodes 3 /srv/files; echo kept > /srv/files/file")
+        self.assertIn("--nodes 3 '/srv/files' mounts it again", self.shell(f"{QUICKSTART} --down"))
         self.assertEqual(self.shell("findmnt -t fuse.kvfs || pgrep kvfsd || :"), "")
         self.shell(f"{QUICKSTART} --nodes 3 /srv/files; grep kept /srv/files/file")
 
