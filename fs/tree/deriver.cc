@@ -80,6 +80,11 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
   workspace_->LoadLink(node, fact.link());
   NoteCompanions(node);
   NoteChunks(node, change, record);
+  const bool is_place = node->facts.is_directory() &&
+                        (fact.kind() == pb::Fact::PLACE || fact.kind() == pb::Fact::PIN);
+  if (is_place && !moved_.contains(ref.ino)) {
+    moved_[ref.ino] = ViewOf(node).places.front().place().parent();
+  }
   Facts* const part = PartFor(fact, &node->facts);
   ApplyChange(change, record, part);
   if (fact.link() != 0 && part->empty()) {
@@ -92,10 +97,6 @@ void Deriver::Apply(InodeRef ref, const pb::FactChange& change, const pb::Stamp&
   }
   node->view.reset();
   changed_[ref.ino] = node;
-  if (node->facts.is_directory() &&
-      (fact.kind() == pb::Fact::PLACE || fact.kind() == pb::Fact::PIN)) {
-    moved_.insert(ref.ino);
-  }
   if (ref.ino == kRootIno && fact.kind() == pb::Fact::ATTRIBUTES) {
     NoteUnownedDirectories();
   }
@@ -209,13 +210,18 @@ void Deriver::Derive() {
 
 // ---- Step 1 ----
 
-// Any cycle holds a directory that has moved now, or one that gave way before.
+// Any cycle holds a directory that has another parent now, or one that gave way before. Leaving out
+// the others spares each removal the walk to the root.
 void Deriver::PlaceDirectories() {
   if (moved_.empty()) {
     return;
   }
-  std::set<Ino> starts = std::exchange(moved_, {});
-  starts.merge(workspace_->Undone());
+  std::set<Ino> starts = workspace_->Undone();
+  for (const auto& [ino, former_parent] : std::exchange(moved_, {})) {
+    if (ViewOf(Directory(ino)).places.front().place().parent() != former_parent) {
+      starts.insert(ino);
+    }
+  }
   std::map<Ino, uint32_t> choices =
       BreakCycles(starts, [this](Ino ino) -> const auto& { return ViewOf(Directory(ino)).places; });
   // A directory that gave way takes its first place again once its cycle is gone.

@@ -76,7 +76,8 @@ class Deriver {
   size_t slots_left_;
 
   // What each step has left to do.
-  std::set<Ino> moved_;
+  std::map<Ino, Ino>
+      moved_;  // directories whose places have changed, with their first parent before
   std::map<Ino, Node*> changed_;
   std::set<SlotName> open_slots_;
   std::map<SlotName, Items> slot_items_;
