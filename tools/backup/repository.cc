@@ -18,6 +18,7 @@
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/backup/frames.h"
 #include "tools/common/os/paths.h"
+#include "tools/common/os/durable_files.h"
 
 namespace kvfs::tools {
 namespace {
@@ -30,10 +31,8 @@ constexpr char kBackupsName[] = "/backups/";
 constexpr char kFramesSuffix[] = ".kvfsb";
 
 std::string ReadText(const std::string& path) {
-  std::ifstream file(path);
-  std::stringstream text;
-  text << file.rdbuf();
-  return text.str();
+  const Result<std::string> text = ReadWholeFile(path);
+  return text.ok() ? *text : "";
 }
 
 // Whatever has been written to the filesystem of `path` is on disk then.

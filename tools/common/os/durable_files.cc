@@ -7,6 +7,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <format>
 
 #include "kvcore/env/posix/unique_fd.h"
 #include "tools/common/os/paths.h"
@@ -24,7 +25,7 @@ Status Abandon(const std::string& temporary, const std::string& path) {
 
 }  // namespace
 
-Result<std::string> ReadWholeFile(const std::string& path) {
+Result<std::string> ReadWholeFile(const std::string& path, size_t max_bytes) {
   const env::posix::UniqueFd file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
   std::string text;
   for (std::array<char, 4096> buffer{};;) {
@@ -36,6 +37,11 @@ Result<std::string> ReadWholeFile(const std::string& path) {
       return text;
     }
     text.append(buffer.data(), static_cast<size_t>(size));
+    if (text.size() > max_bytes) {
+      return Status::InvalidArgument(std::format(
+          "{} is larger than {} MiB, the limit for such a file; correct it, or put a copy back",
+          path, max_bytes >> 20));
+    }
   }
 }
 

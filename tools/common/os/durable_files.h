@@ -10,8 +10,11 @@
 
 namespace kvfs::tools {
 
-// Fails with kNotFound only if the file does not exist.
-Result<std::string> ReadWholeFile(const std::string& path);
+inline constexpr size_t kMaxSettingsBytes = 4U << 20;
+
+// Fails with kNotFound only if the file does not exist, and with kInvalidArgument if it is larger
+// than `max_bytes`, which is a number of MiB.
+Result<std::string> ReadWholeFile(const std::string& path, size_t max_bytes = kMaxSettingsBytes);
 
 // Create or replace `path`, by way of PATH.tmp.
 Status ReplaceFile(const std::string& path, const std::string& text, mode_t mode);

@@ -10,6 +10,7 @@
 #include "kvcore/env/posix/held_directory.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
+#include "tools/common/os/durable_files.h"
 
 namespace kvfs::tools {
 
@@ -46,8 +47,8 @@ void RemoveRunRecord(const std::string& data_directory) {
 }
 
 std::optional<RunRecord> ReadRunRecord(const std::string& data_directory) {
-  std::ifstream in(RunRecordPath(data_directory));
-  const nlohmann::json json = nlohmann::json::parse(in, nullptr, false);
+  const Result<std::string> text = ReadWholeFile(RunRecordPath(data_directory));
+  const nlohmann::json json = nlohmann::json::parse(text.ok() ? *text : "", nullptr, false);
   if (!json.is_object()) {
     return std::nullopt;
   }
