@@ -248,8 +248,18 @@ Status WriteBack(const std::string& data_directory, const std::string& mountpoin
   ops::AdminRequest request;
   request.mutable_write_back();
   const Result<ops::AdminResponse> response = Ask(data_directory, request);
-  // A daemon of another release cannot be asked, and unmounting is the way to replace it.
-  if (!response.ok() || response->write_back().error().empty()) {
+  // A dead daemon has no buffers. One of another protocol cannot be asked, and unmounting is the way
+  // to replace it.
+  if (const Code code = response.status().code(); code == Code::kNotFound || code == Code::kConflict) {
+    return Status::Ok();
+  }
+  if (!response.ok()) {
+    return Status::IoError(mountpoint + " stays mounted, because it may have buffered writes: " +
+                           response.error().message() +
+                           "\nTry again. To unmount without this check: kvfs umount --force " +
+                           ShellWord(mountpoint));
+  }
+  if (response->write_back().error().empty()) {
     return Status::Ok();
   }
   return Status::IoError(
