@@ -16,3 +16,13 @@ kvfs_module(kvfs_fs_vfs HOT_TESTS
           mount/tests resolver/scenarios
   DEPS kvfs_fs_chunk kvfs_fs_meta ${UTF8PROC_LIBRARY}
   TEST_DEPS kvfs_env_posix kvfs_env_sim kvfs_node kvfs_testing)
+
+# Composes a mount from a node and the above.
+kvfs_module(kvfs_fs_stack COLD
+  FOLDERS stack
+  DEPS kvfs_fs_vfs kvfs_node)
+
+# Reads a store that no daemon has open, also a damaged one.
+kvfs_module(kvfs_fs_offline COLD
+  FOLDERS offline rescue
+  DEPS kvfs_fs_vfs kvfs_node)

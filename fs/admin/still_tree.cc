@@ -1,7 +1,9 @@
 #include "fs/admin/still_tree.h"
 
 #include <algorithm>
+#include <ranges>
 
+#include "fs/model/lineage.h"
 #include "fs/model/posix.h"
 #include "fs/names/paths.h"
 
@@ -19,6 +21,13 @@ pb::MomentView ViewOfTag(int64_t tag) {
   return view;
 }
 
+StillTree::Entry EntryOfStandIn(const StandIn& stand_in) {
+  return {.name = stand_in.record.sole_link().name(),
+          .ref = stand_in.clone,
+          .attr = AttrOf(stand_in.record),
+          .xattrs = stand_in.xattrs};
+}
+
 uint64_t BytesOfEntry(const StillTree::Entry& entry) {
   uint64_t bytes = entry.name.size() + entry.target.size();
   for (const auto& [name, value] : entry.xattrs) {
@@ -29,8 +38,10 @@ uint64_t BytesOfEntry(const StillTree::Entry& entry) {
 
 }  // namespace
 
-StillTree::StillTree(client::Client* client, env::Env env, int64_t moment)
-    : moment_(client, /*node=*/0, ViewOfTag(moment)),
+StillTree::StillTree(client::Client* client, env::Env env, int64_t moment,
+                     const StandIns* stand_ins)
+    : stand_ins_(stand_ins),
+      moment_(client, /*node=*/0, ViewOfTag(moment)),
       items_(moment != 0 ? &moment_ : client),
       chunks_(client, env, GeometryOf(client->info()), kStillNodeCacheBytes),
       names_(NamespaceOptions(), items_, env, nullptr),
@@ -40,12 +51,35 @@ StillTree::StillTree(client::Client* client, env::Env env, int64_t moment)
 Task<FsResult<StillTree::Entry>> StillTree::Load(InodeRef ref) {
   KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode inode,
                            co_await LoadInode(items_, ref, Freshness::kRecent));
+  // Its writer may have finished between the clone and the moment.
+  if (const auto held = stand_ins_->find(ref.ino);
+      held != stand_ins_->end() && Precedes(inode.record, held->second.record)) {
+    co_return EntryOfStandIn(held->second);
+  }
   Entry entry{.ref = ref, .attr = AttrOf(inode.record)};
   KVFS_CO_ASSIGN_OR_RETURN(entry.xattrs, co_await history::ReadXattrs(items_, &inode));
   if (S_ISLNK(entry.attr.mode)) {
     KVFS_CO_ASSIGN_OR_RETURN(entry.target, co_await names_.ReadSymlink(ref));
   }
   co_return entry;
+}
+
+Task<FsResult<std::vector<StillTree::Entry>>> StillTree::NewFilesIn(Ino directory) {
+  std::vector<Entry> files;
+  for (const StandIn& stand_in : *stand_ins_ | std::views::values) {
+    const pb::Inode& record = stand_in.record;
+    if (record.sole_link().parent() != directory) {
+      continue;
+    }
+    const auto past = co_await LoadInode(items_, {record.ino(), record.home()}, Freshness::kRecent);
+    if (!past.ok() && past.error() != Errno(ENOENT)) {
+      co_return past.error();
+    }
+    if (!past.ok()) {
+      files.push_back(EntryOfStandIn(stand_in));
+    }
+  }
+  co_return files;
 }
 
 Task<FsResult<StillTree::Entry>> StillTree::Find(Bytes path) {
@@ -57,9 +91,13 @@ Task<FsResult<StillTree::Page>> StillTree::List(InodeRef directory, uint64_t coo
   KVFS_CO_ASSIGN_OR_RETURN(const DirPage listed,
                            co_await names_.ReadDirectory(directory, cookie, kStillPageEntries,
                                                          /*with_attrs=*/false));
-  Page page;
+  KVFS_CO_ASSIGN_OR_RETURN(const std::vector<Entry> new_files, co_await NewFilesIn(directory.ino));
+  Page page{.entries = cookie == 0 ? new_files : std::vector<Entry>()};
   uint64_t bytes = 0;
   for (const DirEntry& name : listed.entries) {
+    if (std::ranges::contains(new_files, name.name, &Entry::name)) {
+      continue;
+    }
     if (bytes >= kStillPieceBytes && name.cookie != cookie) {  // names can share a cookie
       page.next_cookie = cookie;
       co_return page;

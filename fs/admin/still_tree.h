@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "fs/admin/stand_ins.h"
 #include "fs/files/conflict_content.h"
 #include "fs/history/entries/items.h"
 #include "fs/history/restore/moment_client.h"
@@ -31,8 +32,8 @@ class StillTree {
     Bytes bytes{};  // empty if only a hole is left
   };
 
-  // `moment` is a tag, or 0 for the present.
-  StillTree(client::Client* client, env::Env env, int64_t moment);
+  // `moment` is a tag, or 0 for the present. `stand_ins` are those that it was taken with.
+  StillTree(client::Client* client, env::Env env, int64_t moment, const StandIns* stand_ins);
 
   Task<FsResult<Entry>> Find(Bytes path);
   Task<FsResult<Page>> List(InodeRef directory, uint64_t cookie);
@@ -41,7 +42,10 @@ class StillTree {
 
  private:
   Task<FsResult<Entry>> Load(InodeRef ref);
+  // Returns those in the directory that the moment lacks, since they are new.
+  Task<FsResult<std::vector<Entry>>> NewFilesIn(Ino directory);
 
+  const StandIns* const stand_ins_;
   history::MomentClient moment_;
   client::Client* const items_;
   ChunkReader chunks_;

@@ -209,8 +209,8 @@ Task<FsResult<TreeCopies::Moment>> TreeCopies::TakeMoment(Bytes of) {
     co_return Errno();
   };
   if (!policy_.uses_remote_store) {
-    const Errno held = co_await vfs_->WhileStill(hold);
-    KVFS_CO_RETURN_IF_ERROR(held);
+    const auto while_still = [&] { return vfs_->WhileStill(hold); };
+    KVFS_CO_ASSIGN_OR_RETURN(moment.stand_ins, co_await WithStandIns(client_, vfs_, while_still));
   }
   Watched watched;
   const Errno found = co_await LeaveOut(source, &moment.left_out, &watched);

@@ -17,6 +17,7 @@
 #include "fs/files/conflict_content.h"
 #include "fs/subtrees/trash.h"
 #include "fs/subtrees/tree_cloner.h"
+#include "fs/admin/stand_ins.h"
 #include "kvcore/env/async_mutex.h"
 
 namespace kvfs::fs {
@@ -54,6 +55,7 @@ class TreeCopies {
   struct Moment {
     int64_t tag = 0;            // 0 if this machine takes no moments
     std::vector<Ino> left_out;  // the directories that a snapshot would omit
+    StandIns stand_ins;
   };
   Task<FsResult<Moment>> TakeMoment(Bytes of);
 

@@ -6,8 +6,7 @@ namespace kvfs::fs {
 
 void FileHold::NoteWrite(uint64_t bytes, int64_t now_micros) {
   bytes_since += bytes;
-  if (kind == HoldKind::kOverwrite ||
-      (kind == HoldKind::kNewFile && bytes_since >= kEarnestBytes)) {
+  if (kind != HoldKind::kBuffer && bytes_since >= kEarnestBytes) {
     active_micros = now_micros;
     bytes_since = 0;
   }

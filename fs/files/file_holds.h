@@ -15,7 +15,7 @@ namespace kvfs::fs {
 
 // A hold, and when its file was last being written in earnest. Pure.
 struct FileHold {
-  // A new file that grows by less before it has rested is a log, which must show.
+  // A file that grows by less before it has rested is a log, which must show.
   static constexpr uint64_t kEarnestBytes = 1 << 20;
 
   void NoteWrite(uint64_t bytes, int64_t now_micros);

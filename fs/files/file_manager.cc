@@ -169,9 +169,12 @@ Task<FsResult<bool>> FileManagerImpl::Refresh(InodeRef ref) {
   }
   const Errno reloaded =
       co_await publisher_.Reload(pin.get(), Freshness::kNow, Publisher::Readers::kAwait);
+  const bool is_orphan = reloaded.ok() && pin->inode.record.nlink() == 0;
   guard.Release();
   if (reloaded == Errno(ESTALE)) {
     co_await holder_.CheckReclaimed(ref);
+  } else if (is_orphan && options_.policy.holds_orphans_long) {
+    co_await holder_.HoldNow(ref);
   }
   if (!reloaded.ok()) {
     co_return reloaded;

@@ -75,6 +75,13 @@ enum class HoldKind : uint8_t {
   kBuffer,     // only a pause of the writers has caused its last commit
 };
 
+// What becomes of a program's writes when another machine deletes or overwrites their file.
+enum class WriterRule : uint8_t {
+  kPosix,     // they go to the file as it is then, even if it has no name
+  kKeepWork,  // the deleted file comes back, and overtaken writes go to a conflict copy
+  kRefuse,    // the deleted file's handles fail, since it is sound only together with others
+};
+
 class FileManager {
  public:
   virtual ~FileManager() = default;
@@ -186,6 +193,8 @@ class FileManager {
   virtual void SetQuotaMeter(QuotaMeter* quotas) = 0;
   // Borrowed; to be set before the first call.
   virtual void SetWriteFence(WriteFence* fence) = 0;
+  // `rule_of` is called without a file's mutex. To be set before the first call; else kPosix holds.
+  virtual void SetWriterRule(std::function<WriterRule(InodeRef)> rule_of) = 0;
   // `listener` is told each conflict copy that the handles of a lost version have written to.
   virtual void SetCopyListener(std::function<void(Ino)> listener) = 0;
   // Drops the buffered writes of a file that the fence refuses, unless they go to a conflict copy.

@@ -77,6 +77,9 @@ class FileManagerImpl final : public FileManager {
     publisher_.SetQuotaMeter(quotas);
   }
   void SetWriteFence(WriteFence* fence) override { publisher_.SetWriteFence(fence); }
+  void SetWriterRule(std::function<WriterRule(InodeRef)> rule_of) override {
+    publisher_.SetWriterRule(std::move(rule_of));
+  }
   void SetCopyListener(std::function<void(Ino)> listener) override {
     publisher_.SetCopyListener(std::move(listener));
   }

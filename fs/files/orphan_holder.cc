@@ -45,6 +45,7 @@ Task<Errno> TryPutOff(client::Client* client, InodeRef ref, int64_t due_millis,
 }  // namespace
 
 Task<Errno> OrphanHolder::HoldOrphans(int64_t grace_micros) {
+  grace_micros_ = grace_micros;
   // All at once: a directory that is out of reach must not hold up the others.
   std::vector<Task<Errno>> holding;
   std::map<Ino, std::vector<InodeRef>> by_home;
@@ -82,6 +83,13 @@ Task<Errno> OrphanHolder::HoldOrphans(int64_t grace_micros) {
     first = first.ok() ? held : first;
   }
   co_return first;
+}
+
+Task<void> OrphanHolder::HoldNow(InodeRef ref) {
+  if (grace_micros_ > 0 && parts_.is_open(ref.ino)) {
+    // HoldOrphans() tries again, and reports the error.
+    (void)(co_await HoldOrphansAmong({ref}, grace_micros_ / 1000)).ok();
+  }
 }
 
 Task<Errno> OrphanHolder::HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis) {

@@ -3,6 +3,7 @@
 // parts. Thread-safe.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -29,6 +30,8 @@ class OrphanHolder {
 
   // See FileManager::HoldOrphans.
   Task<Errno> HoldOrphans(int64_t grace_micros);
+  // Does so for one file at once. The deletion of a machine that was offline is due as it arrives.
+  Task<void> HoldNow(InodeRef ref);
   // Makes writes to an open file fail from now on if its record is certainly gone.
   Task<void> CheckReclaimed(InodeRef ref);
 
@@ -37,8 +40,9 @@ class OrphanHolder {
   Task<Errno> HoldOrphansAmong(std::vector<InodeRef> open, int64_t grace_millis);
 
   const Parts parts_;
-  std::mutex held_mutex_;              // guards held_long_
-  std::map<Ino, InodeRef> held_long_;  // for more than one grace period
+  std::atomic<int64_t> grace_micros_{0};  // of the last HoldOrphans(); 0 if this mount holds none
+  std::mutex held_mutex_;                 // guards held_long_
+  std::map<Ino, InodeRef> held_long_;     // for more than one grace period
 };
 
 }  // namespace kvfs::fs

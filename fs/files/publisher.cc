@@ -1,6 +1,7 @@
 #include "fs/files/publisher.h"
 
 #include <algorithm>
+#include <cassert>
 #include <tuple>
 
 #include "fs/model/appended_lines.h"
@@ -158,9 +159,13 @@ Task<Errno> Publisher::TryReload(FileState* state, Freshness freshness, Readers 
       co_return kRetry;
     }
   }
+  // A commit of this mount can have taken effect although it was reported as failed.
+  const bool is_foreign = !has_same_bytes && static_cast<uint32_t>(RevisionOf(inode->record)) !=
+                                                 static_cast<uint32_t>(client_->info().storage_epoch);
+  const WriterRule rule = state->loaded && is_foreign ? RuleOf(*state) : WriterRule::kPosix;
   std::lock_guard lock(state->mutex);
   if (state->loaded) {
-    NoteNextVersion(client_->Now(), inode->record, has_same_bytes, state);
+    NoteNextVersion(client_->Now(), inode->record, has_same_bytes, rule, state);
   }
   if (fence_ != nullptr && state->loaded) {
     fence_->NoteReload(*state, inode->record);
@@ -238,6 +243,10 @@ Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const Conte
       }
       co_return done;
     }
+    options.revives = false;
+    if (options.of_writer && state->inode.record.nlink() == 0) {
+      KVFS_CO_ASSIGN_OR_RETURN(options.revives, co_await PrepareRevival(state));
+    }
     Snapshot base;
     {
       std::lock_guard lock(state->mutex);
@@ -303,6 +312,32 @@ Task<Errno> Publisher::PublishTo(FileState* state, FileState* owner, const Conte
     co_return done;
   }
   co_return Errno(EIO);
+}
+
+WriterRule Publisher::RuleOf(const FileState& state) const {
+  return RuleForRecord(rule_of_ ? rule_of_(state.ref) : WriterRule::kPosix, state.inode.record);
+}
+
+Task<FsResult<bool>> Publisher::PrepareRevival(FileState* state) {
+  const pb::Inode& record = state->inode.record;
+  assert(record.nlink() == 0);
+  if (record.has_former_link()) {  // it has lost its name to an equal file, and is no longer equal
+    co_return true;
+  }
+  const WriterRule rule = record.has_last_link() ? RuleOf(*state) : WriterRule::kPosix;
+  if (rule == WriterRule::kPosix) {
+    co_return false;
+  }
+  if (rule == WriterRule::kKeepWork) {
+    // A machine that was offline has freed the chunks with the file, and the others follow it.
+    const FsResult<bool> is_whole = co_await contents_->RenewReferences(state->ref, record);
+    if (is_whole.ok() ? *is_whole : is_whole.error() != Errno(ENOENT)) {
+      co_return is_whole;
+    }
+  }
+  const std::lock_guard lock(state->mutex);
+  DetachLoser(client_->Now(), /*takes_writes=*/false, state);
+  co_return Errno(ESTALE);
 }
 
 Task<FsResult<FileState*>> Publisher::CopyFor(FileState* state, LostVersion* lost) {
@@ -419,9 +454,11 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
                              &inode.record);
   }
   client::Txn txn;
-  if (options->of_writer && inode.record.nlink() == 0 && inode.record.has_former_link()) {
-    // It is no duplicate any more. The resolver finds it a name; `former_link` tells it that no
-    // entry is on its way.
+  if (options->revives && inode.record.nlink() == 0) {
+    // The tree or the resolver finds it a name; `former_link` says that no entry is on its way.
+    if (!inode.record.has_former_link()) {
+      *inode.record.mutable_former_link() = inode.record.last_link();
+    }
     inode.record.set_nlink(1);
     *inode.record.mutable_sole_link() = inode.record.former_link();
     if (!client_->derives_tree()) {

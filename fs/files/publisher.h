@@ -25,6 +25,7 @@ struct PublishOptions {
   Generation* generation = nullptr;
   // For other changes: FileState::losses when they began. They fail with ESTALE after another.
   std::optional<uint64_t> losses;
+  bool revives = false;  // set by the Publisher: the commit gives a deleted file its name back
 };
 
 class Publisher {
@@ -49,6 +50,7 @@ class Publisher {
   void SetConflictHandler(ConflictHandler* handler) { conflicts_ = handler; }
   void SetQuotaMeter(QuotaMeter* quotas) { quotas_ = quotas; }
   void SetWriteFence(WriteFence* fence) { fence_ = fence; }
+  void SetWriterRule(std::function<WriterRule(InodeRef)> rule_of) { rule_of_ = std::move(rule_of); }
   void SetCopyListener(std::function<void(Ino)> listener) { on_copy_ = std::move(listener); }
 
   // Reads the record, if that has not been done. ESTALE: there is none.
@@ -85,6 +87,11 @@ class Publisher {
   // As Publish. `state` is `owner`, which has buffered the writes, or its conflict copy.
   Task<Errno> PublishTo(FileState* state, FileState* owner, const ContentChange* change,
                         PublishOptions options, std::function<void()> published);
+  // The caller holds state->publishing, and not its mutex.
+  WriterRule RuleOf(const FileState& state) const;
+  // Returns whether a program's write to the file must bring it back, because another machine has
+  // deleted it. ESTALE: it must, but cannot; the handles fail from then on.
+  Task<FsResult<bool>> PrepareRevival(FileState* state);
   // Returns the file in which the writers of a version go on. ESTALE: there can be none.
   Task<FsResult<FileState*>> CopyFor(FileState* state, LostVersion* lost);
   // Reads the files that are committed together with this one.
@@ -110,6 +117,7 @@ class Publisher {
   ConflictHandler* conflicts_ = nullptr;
   QuotaMeter* quotas_ = nullptr;
   WriteFence* fence_ = nullptr;
+  std::function<WriterRule(InodeRef)> rule_of_;
   std::function<void(Ino)> on_copy_;
 };
 

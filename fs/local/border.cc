@@ -1,9 +1,12 @@
 #include "fs/local/border.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "fs/local/group_sides.h"
+#include "fs/local/node_copy.h"
 #include "fs/local/private_rules.h"
+#include "fs/local/rename_rules.h"
 #include "fs/local/staged_name.h"
 #include "fs/model/posix.h"
 #include "fs/model/program_names.h"
@@ -82,16 +85,16 @@ Task<FsResult<bool>> Border::IsListed(EntryName entry, bool is_directory) {
   if (entry.parent == kRootIno && IsAlwaysLocal(entry.name)) {
     co_return true;
   }
-  if (parts_.lists->is_known_absent()) {
+  if (parts_.lists->IsKnownAbsent(entry.parent)) {
     co_return false;
   }
-  const auto rules = co_await parts_.lists->Get();
-  if (!rules->MayList(entry.name, is_directory)) {
+  KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await parts_.lists->Get(entry.parent));
+  if (!rules.MayList(entry.name, is_directory)) {
     co_return false;
   }
   KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
                            co_await PathOfDirectory(parts_.client, entry.parent));
-  co_return rules->Lists(path + "/" + entry.name, is_directory);
+  co_return rules.Lists(path + "/" + entry.name, is_directory);
 }
 
 Task<FsResult<Side>> Border::SideOfDatabase(EntryName entry) {
@@ -118,10 +121,18 @@ Task<FsResult<Side>> Border::NewSide(EntryName entry, bool is_directory, Side wa
   if (entry.parent == kRootIno && IsAlwaysLocal(entry.name)) {
     co_return wanted == Side::kNone ? Side::kLocal : wanted;
   }
+  // It holds the path of a file that may be local. The move of a shared file to the trash shares
+  // it.
+  if (parts_.shadows->vfs() != nullptr && trash::MayBeInfoName(entry.name)) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto trash, co_await TrashOf(entry.parent, trash::kInfo));
+    if (trash.has_value()) {
+      co_return Side::kLocal;
+    }
+  }
   if (wanted == Side::kNone) {
     KVFS_CO_ASSIGN_OR_RETURN(bool is_listed, co_await IsListed(entry, is_directory));
     const auto main = is_directory || is_listed ? std::nullopt : groups::MainFileOf(entry.name);
-    if (main.has_value() && !parts_.lists->is_known_absent()) {
+    if (main.has_value() && !parts_.lists->IsKnownAbsent(entry.parent)) {
       // The companion may be copied in before its database, and could not be taken back.
       const EntryName database{entry.parent, *main};
       KVFS_CO_ASSIGN_OR_RETURN(const Found found, co_await Find(database.parent, database.name));
@@ -206,8 +217,8 @@ Task<FsResult<Side>> Border::SideFor(EntryName entry, bool is_directory, Side ex
   if (const std::optional<StagedName> staged = ParseStagedName(entry.name)) {
     if (staged->final_name.empty()) {
       // From the local side, the rename can still go to either.
-      co_return staged->stays_home || !parts_.lists->is_known_absent() ? Side::kLocal
-                                                                       : Side::kShared;
+      KVFS_CO_ASSIGN_OR_RETURN(const bool has_list, co_await parts_.lists->MayApply(entry.parent));
+      co_return staged->stays_home || has_list ? Side::kLocal : Side::kShared;
     }
     entry.name = staged->final_name;
   }
@@ -219,6 +230,42 @@ Task<FsResult<Side>> Border::SideFor(EntryName entry, bool is_directory, Side ex
       side == Side::kLocal ? Find(entry.parent, entry.name) : FindLocal(entry.parent, entry.name);
   KVFS_CO_ASSIGN_OR_RETURN(const Found found, co_await finding);
   co_return found.side != Side::kNone ? found.side : side;
+}
+
+Task<FsResult<std::optional<std::string>>> Border::TrashOf(Ino directory, ByteView part) {
+  std::optional<std::string> found;
+  if (IsLocalIno(directory)) {
+    co_return found;
+  }
+  // Most directories are told apart by their own name, which takes one read.
+  KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode inode,
+                           co_await LoadInode(parts_.client, SharedDirectory(directory)));
+  if (const pb::Link& place = inode.record.sole_link(); place.name() == part) {
+    KVFS_CO_ASSIGN_OR_RETURN(found, co_await PathOfDirectory(parts_.client, place.parent()));
+  }
+  co_return found.has_value() && trash::IsTrash(*found) ? found : std::nullopt;
+}
+
+Task<FsResult<Side>> Border::SideForRenamed(EntryName from, Found source, Side exception,
+                                            EntryName to) {
+  const Side passed = SidePassedOn(from.name, to.name, source.side, exception);
+  KVFS_CO_ASSIGN_OR_RETURN(const Side side, co_await SideFor(to, source.is_directory, passed));
+  if (side == source.side || source.side == Side::kNone || IsLocalIno(to.parent)) {
+    co_return side;
+  }
+  bool keeps_side = source.side == Side::kLocal && IsBackupName(from.name, to.name);
+  for (const Ino directory : {from.parent, to.parent}) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto trash, co_await TrashOf(directory, trash::kFiles));
+    keeps_side = keeps_side || trash.has_value();
+  }
+  if (!keeps_side) {
+    co_return side;
+  }
+  // It hides a shared file of that name, which would otherwise get its content.
+  if (source.side == Side::kLocal && !source.is_directory) {
+    co_return Side::kLocal;
+  }
+  co_return co_await SideFor(std::move(to), source.is_directory, source.side);
 }
 
 Task<FsResult<bool>> Border::IsAnyLocalFile(Ino parent, std::vector<Bytes> names) {
@@ -256,37 +303,48 @@ Task<FsResult<std::vector<Side>>> Border::SidesFor(const std::vector<TreeEntry>*
   }
   KVFS_CO_ASSIGN_OR_RETURN(const std::string above,
                            co_await PathOfDirectory(parts_.client, to.parent));
-  const auto rules = co_await parts_.lists->Get();
+  KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules outer, co_await parts_.lists->Get(to.parent));
   const size_t top = tree->size() - 1;
   std::map<Ino, std::vector<size_t>> children;
   for (size_t i = 0; i < top; ++i) {
     children[(*tree)[i].parent].push_back(i);
   }
   // The directories whose entries the lists decide. Elsewhere an entry follows its directory.
-  std::map<size_t, std::string> open{{top, above + "/" + to.name}};
+  std::map<size_t, std::pair<std::string, IgnoreRules>> open{{top, {above + "/" + to.name, outer}}};
   for (size_t i = tree->size(); i-- > 0;) {
     const std::vector<size_t>& below = children[(*tree)[i].node->ino];
-    const auto path = open.find(i);
+    const auto found = open.find(i);
     std::vector<IgnoreRules::Entry> entries;
     for (const size_t child : below) {
       const TreeEntry& entry = (*tree)[child];
       entries.push_back({entry.name, entry.node->mode, entry.node->size});
       sides[child] = sides[i];
     }
-    if (path == open.end()) {
+    if (found == open.end()) {
       continue;
     }
-    const IgnoreRules::Choice choice = rules->Choose(path->second, entries);
+    auto& [path, rules] = found->second;
+    for (const size_t child : below) {
+      if (const TreeEntry& entry = (*tree)[child];
+          entry.name == kIgnoreFileName && S_ISREG(entry.node->mode)) {
+        assert(IsLocalIno(entry.node->ino) && "only a local tree is copied to the shared side");
+        KVFS_CO_ASSIGN_OR_RETURN(
+            const Bytes text, co_await ReadStart(parts_.shadows->vfs(), InoInStore(entry.node->ino),
+                                                 kMaxIgnoreFileBytes + 1));
+        rules = rules.WithList(path, ParseIgnoreList(text));
+      }
+    }
+    const IgnoreRules::Choice choice = rules.Choose(path, entries);
     const bool overrides_group = choice.keeps_group && i == top && has_chosen;
     for (size_t k = 0; k < below.size(); ++k) {
-      const std::string child = path->second + "/" + entries[k].name;
-      const bool is_member = choice.IsMember(path->second, entries[k].name);
+      const std::string child = path + "/" + entries[k].name;
+      const bool is_member = choice.IsMember(path, entries[k].name);
       const bool is_local = overrides_group
-                                ? !is_member && rules->Lists(child, S_ISDIR(entries[k].mode))
+                                ? !is_member && rules.Lists(child, S_ISDIR(entries[k].mode))
                                 : choice.is_local[k];
       sides[below[k]] = is_local ? Side::kLocal : Side::kShared;
       if (S_ISDIR(entries[k].mode) && !is_local && !is_member) {
-        open[below[k]] = child;
+        open[below[k]] = {child, rules};
       }
     }
   }

@@ -56,6 +56,10 @@ class Border {
   // The same for a name that a program makes. An editor's swap or backup file of a local file is
   // local too.
   Task<FsResult<Side>> SideForMade(EntryName entry, bool is_directory);
+  // Returns the side that a rename gives `source`. `exception` is as ExceptionOf() has returned it.
+  Task<FsResult<Side>> SideForRenamed(EntryName from, Found source, Side exception, EntryName to);
+  // Returns the path of the desktop's trash of which the directory is that part, if it is.
+  Task<FsResult<std::optional<std::string>>> TrashOf(Ino directory, ByteView part);
   // Whether one of the names is that of a local file, or would be if it were made.
   Task<FsResult<bool>> IsAnyLocalFile(Ino parent, std::vector<Bytes> names);
   // Whether git is writing the working tree that the directory lies in.

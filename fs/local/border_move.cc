@@ -2,6 +2,7 @@
 
 #include "fs/local/node_copy.h"
 #include "fs/local/staged_name.h"
+#include "fs/local/vfs_sink.h"
 #include "fs/model/posix.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/env/task_set.h"
@@ -75,18 +76,13 @@ Task<Errno> BorderMover::ReadSource(Plan* plan, HeldNode top) {
 
 Task<FsResult<HeldNode>> BorderMover::CopyNode(HeldNode source, Side side, EntryName place,
                                                HeldNode link) {
-  const Credentials owner{.uid = source->uid, .gid = source->gid};
   Bytes target;
   if (S_ISLNK(source->mode)) {
     KVFS_CO_ASSIGN_OR_RETURN(target, co_await vfs_->ReadLink(source->ino));
   }
   const SidedVfs::Maker make = [&](Vfs* store, Ino at) {
-    const uint32_t type = source->mode & S_IFMT;
     return link != nullptr ? store->Link(InoInStore(link->ino), at, place.name)
-           : S_ISDIR(type) ? store->MakeDirectory(at, place.name, S_IRWXU, owner)
-           : S_ISLNK(type)
-               ? store->MakeSymlink(at, place.name, target, owner)
-               : store->MakeNode(at, place.name, type | S_IRUSR | S_IWUSR, source->rdev, owner);
+                           : vfs_sink::Make(store, at, place.name, *source, target);
   };
   KVFS_CO_ASSIGN_OR_RETURN(const HeldNode copy,
                            co_await HoldNode(vfs_, vfs_->MakeOn(side, place, make)));

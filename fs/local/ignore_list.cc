@@ -169,19 +169,35 @@ bool IgnoreList::MayMatch(const Bytes& name, bool is_directory) const {
   });
 }
 
-IgnoreList ParseIgnoreList(ByteView text) {
-  if (text.size() > kMaxIgnoreFileBytes) {
-    return {.errors = {"it is not used, because it is larger than 64 KiB"}};
-  }
-  if (text.contains('\0')) {
-    return {.errors = {"it is not used, because it is UTF-16 or binary; save it as UTF-8"}};
-  }
+IgnoreList ParseIgnoreList(ByteView file) {
+  const ListText readable = ReadableTextOf(file);
   IgnoreList list;
+  if (!readable.error.empty()) {
+    list.errors.push_back("it " + readable.error);
+  }
   size_t number = 0;
-  for (const ByteView line : LinesOfList(text)) {
+  for (const ByteView line : LinesOfList(readable.text)) {
     AddIgnoreLine(++number, line, &list);
   }
   return list;
+}
+
+ListText ReadableTextOf(ByteView file) {
+  ListText readable{.text = Bytes(file.substr(0, kMaxIgnoreFileBytes))};
+  Bytes& text = readable.text;
+  if (text.contains('\0')) {  // in UTF-16, that leaves the lines that are ASCII
+    readable.error = "is UTF-16 or binary; save it as UTF-8";
+    std::erase(text, '\0');
+    text.erase(0, text.find_first_not_of("\xfe\xff"));
+  } else if (text.contains('\r') && !text.contains('\n')) {
+    readable.error = "ends its lines with a carriage return alone; end them with LF or CRLF";
+    std::ranges::replace(text, '\r', '\n');
+  }
+  if (file.size() > kMaxIgnoreFileBytes) {
+    readable.error = "is larger than 64 KiB, and its further lines are not used";
+    text.resize(text.rfind('\n') + 1);  // half a line means something else
+  }
+  return readable;
 }
 
 std::vector<ByteView> LinesOfList(ByteView text) {

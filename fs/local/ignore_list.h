@@ -8,14 +8,14 @@
 
 namespace kvfs::fs {
 
-inline constexpr ByteView kIgnoreFileName = ".kvfsignore";  // in the root
+inline constexpr ByteView kIgnoreFileName = ".kvfsignore";
 inline constexpr size_t kMaxIgnoreFileBytes = 64U << 10;
 
 struct IgnorePattern {
   size_t line = 0;   // from 1
   std::string text;  // as it was written
-  // One for each name of a path from the root, or "**" for any number of names, which is never
-  // last.
+  // One for each name of a path from the list's directory, or "**" for any number of names, which
+  // is never last.
   std::vector<std::string> globs;
   bool is_for_directories = false;
   bool is_negated = false;
@@ -34,7 +34,15 @@ struct IgnoreList {
   bool MayMatch(const Bytes& name, bool is_directory) const;
 };
 
-IgnoreList ParseIgnoreList(ByteView text);
+// The lines that can be obeyed hold, whatever is wrong with the others.
+IgnoreList ParseIgnoreList(ByteView file);
+
+// What can be read of a list of either kind.
+struct ListText {
+  Bytes text;
+  std::string error;  // about the file as a whole, or empty
+};
+ListText ReadableTextOf(ByteView file);
 
 // Splits a list of either kind, and leaves out a byte order mark and the line ends.
 std::vector<ByteView> LinesOfList(ByteView text);

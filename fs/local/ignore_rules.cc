@@ -1,5 +1,8 @@
 #include "fs/local/ignore_rules.h"
 
+#include <algorithm>
+#include <cassert>
+#include <format>
 #include <set>
 
 #include "fs/model/posix.h"
@@ -17,13 +20,59 @@ const std::string* MatchGitDirectory(const OwnList& own, ByteView path) {
   return nullptr;
 }
 
+const std::string* MatchOwn(const OwnList& own, ByteView path, bool is_directory) {
+  const std::string* const line = own.Match(path);
+  if (is_directory && groups::IsGitDirectoryName(path)) {
+    return line != nullptr ? line : MatchGitDirectory(own, path);
+  }
+  // A shared file needs a shared directory.
+  return is_directory && line != nullptr && own.MayExceptBelow(path) ? nullptr : line;
+}
+
+// Returns the length of the first `depth` names of the path, which keeps at least its last one.
+size_t LengthOfTop(ByteView path, size_t depth) {
+  size_t length = 0;
+  for (; depth > 0 && path.find('/', length + 1) != ByteView::npos; --depth) {
+    length = path.find('/', length + 1);
+  }
+  return length;
+}
+
 }  // namespace
 
 bool IsAlwaysLocal(ByteView name) { return name == kOwnListName; }
 
-const IgnorePattern* IgnoreRules::MatchShared(ByteView path, bool is_directory) const {
-  const IgnorePattern* const pattern = shared.Match(path, is_directory);
-  return pattern != nullptr ? pattern : last_good.Match(path, is_directory);
+const std::string* MachineList::Match(ByteView path) const {
+  const std::string* const line = present.Match(path);
+  return line != nullptr ? line : last_good.Match(path);
+}
+
+IgnoreRules IgnoreRules::WithList(ByteView directory, IgnoreList list) const {
+  const auto depth = static_cast<size_t>(std::ranges::count(directory, '/'));
+  assert((shared.empty() || shared.back().depth < depth) && "a directory has one list");
+  IgnoreRules below = *this;
+  below.shared.push_back({depth, std::make_shared<SharedList>(std::move(list))});
+  return below;
+}
+
+std::optional<std::string> IgnoreRules::MatchShared(ByteView path, bool is_directory) const {
+  for (const auto& [depth, list] : shared) {
+    const size_t top = LengthOfTop(path, depth);
+    for (const IgnoreList* const version : {&list->present, &list->last_good}) {
+      if (const IgnorePattern* const pattern = version->Match(path.substr(top), is_directory)) {
+        return std::format("line {} of {}{} ({})", pattern->line, path.substr(1, top),
+                           kIgnoreFileName, pattern->text);
+      }
+    }
+  }
+  return std::nullopt;
+}
+
+bool IgnoreRules::MayMatchShared(const Bytes& name, bool is_directory) const {
+  return std::ranges::any_of(shared, [&](const Level& level) {
+    return level.list->present.MayMatch(name, is_directory) ||
+           level.list->last_good.MayMatch(name, is_directory);
+  });
 }
 
 std::optional<std::string> IgnoreRules::ReasonFor(ByteView path, bool is_directory) const {
@@ -33,27 +82,28 @@ std::optional<std::string> IgnoreRules::ReasonFor(ByteView path, bool is_directo
   if (IsAlwaysLocal(path.substr(1))) {
     return "the name of this machine's own list";
   }
-  if (const IgnorePattern* const pattern = MatchShared(path, is_directory)) {
-    return "line " + std::to_string(pattern->line) + " of .kvfsignore (" + pattern->text + ")";
+  if (std::optional<std::string> line = MatchShared(path, is_directory)) {
+    return line;
   }
-  const std::string* line = own.Match(path);
-  if (is_directory && groups::IsGitDirectoryName(path)) {
-    line = line != nullptr ? line : MatchGitDirectory(own, path);
-  } else if (is_directory && line != nullptr && own.MayExceptBelow(path)) {
-    line = nullptr;  // a shared file needs a shared directory
+  for (const OwnList* const version : {&own->present, &own->last_good}) {
+    if (const std::string* const line = MatchOwn(*version, path, is_directory)) {
+      return *line;
+    }
   }
-  return line != nullptr ? std::optional(*line) : std::nullopt;
+  return std::nullopt;
 }
 
 bool IgnoreRules::MayList(const Bytes& name, bool is_directory) const {
-  return !own.is_empty() || IsAlwaysLocal(name) || shared.MayMatch(name, is_directory) ||
-         last_good.MayMatch(name, is_directory);
+  return !own->is_empty() || IsAlwaysLocal(name) || MayMatchShared(name, is_directory);
 }
 
 bool IgnoreRules::KeepsGroup(const groups::DirectoryKind& kind, const std::string& path) const {
   // git does not apply a .gitignore to its own directory either.
-  return kind.is_git ? MatchGitDirectory(own, path) != nullptr
-                     : Lists(path + "/" + Bytes(kind.markers.front()), false);
+  if (kind.is_git) {
+    return MatchGitDirectory(own->present, path) != nullptr ||
+           MatchGitDirectory(own->last_good, path) != nullptr;
+  }
+  return Lists(path + "/" + Bytes(kind.markers.front()), false);
 }
 
 IgnoreRules::Choice IgnoreRules::Choose(const std::string& path,

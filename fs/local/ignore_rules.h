@@ -1,8 +1,9 @@
-// IgnoreRules: what a machine's two lists say of new names, for a group as a whole
+// IgnoreRules: what the lists that apply in one directory say of new names, for a group as a whole
 // (doc/design/local-paths.md). Paths begin at the root, with a slash. Pure.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,7 +17,26 @@ namespace kvfs::fs {
 // Whether the name in the root is machine-local without any list.
 bool IsAlwaysLocal(ByteView name);
 
+// One `.kvfsignore`.
+struct SharedList {
+  IgnoreList present;
+  IgnoreList last_good{};  // holds too while `present` has errors; else it is empty
+};
+
+// The same for `.stignore`.
+struct MachineList {
+  OwnList present;
+  OwnList last_good{};
+
+  bool is_empty() const { return present.is_empty() && last_good.is_empty(); }
+  const std::string* Match(ByteView path) const;
+};
+
 struct IgnoreRules {
+  struct Level {
+    size_t depth = 0;  // of the list's directory; the root has 0
+    std::shared_ptr<const SharedList> list;
+  };
   struct Entry {
     Bytes name;
     uint32_t mode = 0;
@@ -32,13 +52,15 @@ struct IgnoreRules {
     }
   };
 
-  IgnoreList shared;
-  IgnoreList last_good;  // holds too while `shared` has errors; else it is empty
-  OwnList own;
-  std::string own_error;  // if so, `own` is the last good list
+  std::vector<Level> shared;  // the outermost first
+  std::shared_ptr<const MachineList> own = std::make_shared<MachineList>();
 
-  // Returns the line of `.kvfsignore` that matches, or null.
-  const IgnorePattern* MatchShared(ByteView path, bool is_directory) const;
+  // Returns the rules for a directory at or below this one that has `list`.
+  IgnoreRules WithList(ByteView directory, IgnoreList list) const;
+  // Returns the line of a `.kvfsignore` that matches. Each list decides alone, so a `!` undoes only
+  // the lines of its own.
+  std::optional<std::string> MatchShared(ByteView path, bool is_directory) const;
+  bool MayMatchShared(const Bytes& name, bool is_directory) const;
   // Returns the line that makes the name local, unless a group decides, as "line 3 of ...".
   std::optional<std::string> ReasonFor(ByteView path, bool is_directory) const;
   bool Lists(ByteView path, bool is_directory) const {

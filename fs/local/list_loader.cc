@@ -1,5 +1,8 @@
 #include "fs/local/list_loader.h"
 
+#include <cassert>
+#include <ranges>
+
 #include "fs/files/conflict_content.h"
 #include "fs/history/restore/past_tree.h"
 #include "fs/local/local_numbers.h"
@@ -10,98 +13,161 @@
 #include "fs/names/paths.h"
 
 namespace kvfs::fs {
-namespace {
 
-// It is one of the root of the local store.
-Bytes LastGoodAttribute(ByteView name) { return Bytes("trusted.last-good").append(name); }
-
-}  // namespace
-
-Task<std::shared_ptr<const IgnoreRules>> ListLoader::Get() {
-  const auto guard = co_await mutex_.Lock();
-  if (absent_at_ != renames_) {
-    co_await RefreshShared();
+void ListLoader::NoteList(Ino directory) {
+  constexpr size_t kMaxNoted = 10'000;  // a further list is met when it is needed
+  finder_.Forget();
+  const std::lock_guard lock(noted_mutex_);
+  if (noted_.size() < kMaxNoted) {
+    noted_.insert(directory);
   }
-  co_await RefreshOwn();
-  co_return rules_;
 }
 
-Task<Bytes> ListLoader::LoadLastGood(ByteView name) {
-  Vfs* const local = parts_.shadows->vfs();
-  if (local == nullptr) {
-    co_return Bytes();
+bool ListLoader::IsKnownAbsent(Ino directory) const {
+  const ListFinder::Places places = finder_.Remembered(parts_.both->HeirOf(directory));
+  return places != nullptr && places->empty() && parts_.shadows->Find(kRootIno) == 0;
+}
+
+Task<FsResult<bool>> ListLoader::MayApply(Ino directory) {
+  if (IsKnownAbsent(directory)) {
+    co_return false;
   }
-  const auto text = co_await local->GetXattr(kRootIno, LastGoodAttribute(name));
-  if (!text.ok() && text.error() != Errno(ENODATA)) {
-    parts_.warn("cannot read the last good " + Bytes(name) + ": " +
+  KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await Get(directory));
+  co_return !rules.shared.empty() || parts_.shadows->Find(kRootIno) != 0;
+}
+
+Task<FsResult<IgnoreRules>> ListLoader::Get(Ino directory) {
+  assert(!IsLocalIno(directory) && "all that is below a local directory is local");
+  directory = parts_.both->HeirOf(directory);
+  KVFS_CO_ASSIGN_OR_RETURN(const ListFinder::Places places, co_await finder_.Find(directory));
+  const auto guard = co_await mutex_.Lock();
+  IgnoreRules rules;
+  for (const ListFinder::Place& place : *places) {
+    auto list = co_await Refresh(place);
+    rules.shared.push_back({place.depth, std::move(list)});
+  }
+  if (places->empty() || places->back().directory != directory) {
+    co_await NoteAbsent(directory);
+  }
+  co_await RefreshOwn();
+  rules.own = own_;
+  co_return rules;
+}
+
+Task<FsResult<ListLoader::Survey>> ListLoader::SurveyAll() {
+  std::set<Ino> directories{kRootIno};
+  {
+    const auto guard = co_await mutex_.Lock();
+    directories.insert_range(last_good_.directories());
+    directories.insert_range(loaded_ | std::views::keys);
+    const std::lock_guard lock(noted_mutex_);
+    directories.merge(std::exchange(noted_, {}));
+  }
+  Survey survey;
+  for (const Ino directory : directories) {
+    KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await Get(directory));
+    survey.own_error = rules.own->present.error();
+    const auto guard = co_await mutex_.Lock();
+    const auto found = loaded_.find(directory);
+    if (found == loaded_.end()) {
+      continue;
+    }
+    const SharedList& list = *found->second.list;
+    survey.has_shared_patterns |= !list.present.patterns.empty();
+    for (const std::string& error : list.present.errors) {
+      survey.shared_errors.push_back(co_await Locate(directory, error));
+    }
+  }
+  co_return survey;
+}
+
+Task<std::string> ListLoader::Locate(Ino directory, std::string error) {
+  if (directory == kRootIno) {
+    co_return error;
+  }
+  const FsResult<std::string> path = co_await PathOfDirectory(parts_.client, directory);
+  co_return "in " + (path.ok() ? *path : "a subdirectory") + ", " + error;
+}
+
+Task<Bytes> ListLoader::LoadLastGood(EntryName list) {
+  const FsResult<Bytes> text = co_await last_good_.Load(list);
+  if (!text.ok()) {
+    parts_.warn("cannot read the last good " + list.name + ": " +
                 ToJobStatus(text.error()).message());
   }
   co_return text.ok() ? *text : Bytes();
 }
 
-Task<void> ListLoader::SaveLastGood(ByteView name, Bytes text) {
-  const Bytes saved = co_await LoadLastGood(name);
-  if (saved == text) {
-    co_return;
-  }
-  const auto guard = co_await parts_.shadows->Lock();
-  const FsResult<Vfs*> local = co_await parts_.shadows->Require();
-  Errno done = local.ok() ? Errno() : local.error();
-  if (done.ok()) {
-    done = co_await (*local)->SetXattr(kRootIno, LastGoodAttribute(name), text, 0, false);
-  }
-  if (!done.ok()) {
-    parts_.warn("cannot keep a copy of " + Bytes(name) + ": " + ToJobStatus(done).message());
+Task<void> ListLoader::SaveLastGood(EntryName list, Bytes text) {
+  if (const Errno saved = co_await last_good_.Save(list, std::move(text)); !saved.ok()) {
+    parts_.warn("cannot keep a copy of " + list.name + ": " + ToJobStatus(saved).message());
   }
 }
 
-Task<void> ListLoader::RefreshShared() {
-  const uint64_t renames = renames_;
-  const auto text = co_await ReadShared();
+// ---- .kvfsignore ----
+
+Task<void> ListLoader::NoteAbsent(Ino directory) {
+  if (loaded_.erase(directory) > 0 || last_good_.directories().contains(directory)) {
+    co_await SaveLastGood({directory, Bytes(kIgnoreFileName)}, Bytes());
+    parts_.on_new_patterns(directory);
+  }
+}
+
+Task<std::shared_ptr<const SharedList>> ListLoader::Refresh(ListFinder::Place place) {
+  Loaded& loaded = loaded_[place.directory];
+  const NewText text =
+      co_await (place.shared.has_value() ? ReadShared(*place.shared, &loaded.stamp)
+                                         : ReadLocal(place.directory, &loaded.stamp));
   if (text.ok() && !text->has_value()) {
-    co_return;
+    co_return loaded.list;
   }
-  const bool is_absent = !text.ok() && text.error() == Errno(ENOENT);
-  auto rules = std::make_shared<IgnoreRules>(*rules_);
-  if (text.ok() || is_absent) {
-    rules->shared = ParseIgnoreList(is_absent ? ByteView() : **text);
+  auto list = std::make_shared<SharedList>();
+  if (text.ok()) {
+    list->present = ParseIgnoreList(**text);
   } else if (text.error() == Errno(EINVAL)) {
-    rules->shared = {.errors = {"it is not used, because it is not a regular file"}};
+    list->present.errors = {"it is not used, because it is not a regular file"};
   } else {
-    rules->shared.errors = {"it cannot be read: " + ToJobStatus(text.error()).message()};
+    list->present.patterns = loaded.list->present.patterns;
+    list->present.errors = {"it cannot be read: " + ToJobStatus(text.error()).message()};
   }
-  rules->last_good = {};
-  if (rules->shared.errors.empty()) {
-    const Bytes good = is_absent ? Bytes() : **text;
-    co_await SaveLastGood(kIgnoreFileName, good);
+  const EntryName name{place.directory, Bytes(kIgnoreFileName)};
+  if (list->present.errors.empty()) {
+    co_await SaveLastGood(name, **text);
   } else {
-    const Bytes good = co_await LoadLastGood(kIgnoreFileName);
-    rules->last_good = ParseIgnoreList(good);
-    if (rules->shared.errors != rules_->shared.errors) {
-      parts_.warn(".kvfsignore: " + rules->shared.errors.front());
+    list->last_good = ParseIgnoreList(co_await LoadLastGood(name));
+    if (list->present.errors != loaded.list->present.errors) {
+      parts_.warn(".kvfsignore: " + co_await Locate(place.directory, list->present.errors.front()));
     }
   }
-  rules_ = std::move(rules);
   if (!text.ok()) {
-    version_ = {};
+    loaded.stamp = {};  // so that the next call tries again
   }
-  if (is_absent) {
-    absent_at_ = renames;
+  if (list->present.patterns != loaded.list->present.patterns) {
+    parts_.on_new_patterns(place.directory);
   }
+  loaded.list = std::move(list);
+  co_return loaded.list;
 }
 
-Task<FsResult<std::optional<Bytes>>> ListLoader::ReadShared() {
-  client::Client* const client = parts_.client;
-  if (const uint64_t renames = renames_; renames != found_at_) {
-    KVFS_CO_ASSIGN_OR_RETURN(
-        const NodeInfo node,
-        co_await parts_.names->Lookup(parts_.names->Root(), Bytes(kIgnoreFileName)));
-    found_at_ = renames;
-    file_ = node.ref;
-    version_ = {};
+Task<ListLoader::NewText> ListLoader::ReadLocal(Ino directory, Stamp* stamp) {
+  Vfs* const local = parts_.shadows->vfs();
+  const FsResult<HeldNode> file = co_await HoldNode(
+      local, local->Lookup(parts_.shadows->Find(directory), Bytes(kIgnoreFileName)));
+  if (!file.ok() || !S_ISREG((*file)->mode)) {
+    co_return file.ok() ? Errno(EINVAL) : file.error();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode file, co_await LoadInode(client, file_));
-  if (file.version == version_) {
+  if (std::exchange(*stamp, StampOf(file)) == StampOf(file)) {
+    co_return std::optional<Bytes>();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(Bytes text,
+                           co_await ReadStart(local, (*file)->ino, kMaxIgnoreFileBytes + 1));
+  co_return std::optional(std::move(text));
+}
+
+Task<ListLoader::NewText> ListLoader::ReadShared(InodeRef ref, Stamp* stamp) {
+  client::Client* const client = parts_.client;
+  KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode file, co_await LoadInode(client, ref));
+  if (const Stamp now{.ino = ref.ino, .version = file.version}; std::exchange(*stamp, now) == now) {
     co_return std::optional<Bytes>();
   }
   if (!S_ISREG(file.record.mode())) {
@@ -109,7 +175,7 @@ Task<FsResult<std::optional<Bytes>>> ListLoader::ReadShared() {
   }
   FileBytes bytes{file.record, {}};
   if (HasInlineBytes(file.record)) {
-    const client::ItemKey key{keys::DirectoryPk(file_.home), keys::Inline(file_.ino)};
+    const client::ItemKey key{keys::DirectoryPk(ref.home), keys::Inline(ref.ino)};
     const auto item = co_await client->Get(key);
     KVFS_CO_RETURN_IF_ERROR(ToErrno(item.status()));
     const auto held = item->has_value() ? InlineBytesOf(file.record, **item) : std::nullopt;
@@ -125,7 +191,6 @@ Task<FsResult<std::optional<Bytes>>> ListLoader::ReadShared() {
   if (!text.ok()) {
     co_return text.error() == Errno(ENOENT) ? Errno(EAGAIN) : text.error();
   }
-  version_ = file.version;
   co_return std::optional<Bytes>(*text);
 }
 
@@ -136,6 +201,8 @@ ListLoader::Stamp ListLoader::StampOf(const FsResult<HeldNode>& file) {
   const Attr& attr = **file;
   return {.ino = attr.ino, .size = attr.size, .mtime = attr.mtime, .ctime = attr.ctime};
 }
+
+// ---- .stignore ----
 
 Task<FsResult<HeldNode>> ListLoader::FindOwnFile(std::string path) {
   const bool is_list = path == kOwnListName;
@@ -191,22 +258,18 @@ Task<void> ListLoader::RefreshOwn() {
     files.emplace(path, std::move(text));
   }
   const bool is_absent = own_files_.at(std::string(kOwnListName)).error == ENOENT;
-  Result<OwnList> list = is_absent ? OwnList() : OwnList::Parse(files);
-  auto rules = std::make_shared<IgnoreRules>(*rules_);
-  rules->own_error = list.status().message();
-  if (list.ok()) {
-    co_await SaveLastGood(kOwnListName, list->text());
+  auto list = std::make_shared<MachineList>(is_absent ? OwnList() : OwnList::Parse(files));
+  const EntryName name{kRootIno, Bytes(kOwnListName)};
+  if (list->present.error().empty()) {
+    co_await SaveLastGood(name, list->present.text());
   } else {
-    Bytes good = co_await LoadLastGood(kOwnListName);
-    list = OwnList::Parse({{std::string(kOwnListName), std::move(good)}});
-    if (rules->own_error != rules_->own_error) {
-      parts_.warn(rules->own_error);
+    Bytes good = co_await LoadLastGood(name);
+    list->last_good = OwnList::Parse({{name.name, std::move(good)}});
+    if (list->present.error() != own_->present.error()) {
+      parts_.warn(list->present.error());
     }
   }
-  if (list.ok()) {
-    rules->own = *std::move(list);
-  }
-  rules_ = std::move(rules);
+  own_ = std::move(list);
 }
 
 }  // namespace kvfs::fs

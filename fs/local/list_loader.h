@@ -1,15 +1,16 @@
-// ListLoader: the present content of `.kvfsignore` and `.stignore`. The local store keeps the last
-// good version of each, so that a broken list shares nothing, also after a restart. Borrows its
-// parts. Thread-safe.
+// ListLoader: the present content of the `.kvfsignore` files and of `.stignore`. Directories are
+// shared ones, by the kernel's number. Callers must not hold the lock of the local store. Borrows
+// its parts. Thread-safe.
 #pragma once
 
-#include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
+#include <set>
 
 #include "fs/local/ignore_rules.h"
-#include "fs/local/shadow_store.h"
-#include "fs/names/namespace.h"
+#include "fs/local/last_good_lists.h"
+#include "fs/local/list_finder.h"
 #include "kvcore/env/async_mutex.h"
 
 namespace kvfs::fs {
@@ -23,19 +24,32 @@ class ListLoader {
     Namespace* names = nullptr;
     ShadowStore* shadows = nullptr;
     Warn warn;
+    std::function<void(Ino directory)> on_new_patterns;  // must not wait
+  };
+  // Of all lists that this machine has met.
+  struct Survey {
+    bool has_shared_patterns = false;
+    std::vector<std::string> shared_errors;
+    std::string own_error;
   };
 
   ListLoader(Parts parts, env::Env env)
       : parts_(std::move(parts)), env_(env), mutex_(env.scheduler) {}
 
-  // Call it after `.kvfsignore` may have come to lead to another file.
-  void NoteRenamed() { ++renames_; }
-  // Whether there is no list. Reads nothing.
-  bool is_known_absent() const {
-    return absent_at_ == renames_ && parts_.shadows->Find(kRootIno) == 0;
-  }
-  // Never returns null. The caller must not hold the lock of the local store.
-  Task<std::shared_ptr<const IgnoreRules>> Get();
+  // Follows the start of the local store.
+  Task<Errno> Start() { return last_good_.Start(); }
+  // Call it after the directory's shared `.kvfsignore` may have come to lead to another file.
+  void NoteList(Ino directory);
+  // Call it after a shared directory may have got another parent, or anything may have changed.
+  void NoteMove() { finder_.Forget(); }
+
+  // Whether no list applies in the directory, and no group in the root stays at home. Reads
+  // nothing.
+  bool IsKnownAbsent(Ino directory) const;
+  // The opposite, but it looks if it does not know.
+  Task<FsResult<bool>> MayApply(Ino directory);
+  Task<FsResult<IgnoreRules>> Get(Ino directory);
+  Task<FsResult<Survey>> SurveyAll();
 
  private:
   // What changes with the content of a file.
@@ -45,33 +59,43 @@ class ListLoader {
     uint64_t size = 0;
     TimeSpec mtime{};
     TimeSpec ctime{};
+    client::VersionId version{};
 
     bool operator==(const Stamp&) const = default;
   };
+  struct Loaded {
+    Stamp stamp;
+    std::shared_ptr<const SharedList> list = std::make_shared<SharedList>();
+  };
+  // Is nullopt if the file is as it was.
+  using NewText = FsResult<std::optional<Bytes>>;
 
   // These require mutex_.
-  Task<void> RefreshShared();
-  // Returns nullopt if the file is as it was.
-  Task<FsResult<std::optional<Bytes>>> ReadShared();
+  Task<std::shared_ptr<const SharedList>> Refresh(ListFinder::Place place);
+  Task<NewText> ReadShared(InodeRef ref, Stamp* stamp);
+  Task<NewText> ReadLocal(Ino directory, Stamp* stamp);
+  Task<void> NoteAbsent(Ino directory);
   Task<void> RefreshOwn();
   Task<FsResult<HeldNode>> FindOwnFile(std::string path);
   Task<Result<Bytes>> ReadOwnFile(std::string path);
-  // Both take the name of a list. An empty text stands for none.
-  Task<Bytes> LoadLastGood(ByteView name);
-  Task<void> SaveLastGood(ByteView name, Bytes text);
+  // These two only warn of a failure, since the present list holds all the same.
+  Task<Bytes> LoadLastGood(EntryName list);
+  Task<void> SaveLastGood(EntryName list, Bytes text);
+  // Says where the list of an error is.
+  Task<std::string> Locate(Ino directory, std::string error);
   static Stamp StampOf(const FsResult<HeldNode>& file);
 
   const Parts parts_;
   const env::Env env_;
-  std::atomic<uint64_t> renames_{1};
-  std::atomic<uint64_t> absent_at_{0};  // the value of renames_ when it was found absent
+  ListFinder finder_{parts_.names, parts_.shadows};
+  std::mutex noted_mutex_;  // guards the next
+  std::set<Ino> noted_;     // by NoteList(), since the last survey
 
   env::AsyncMutex mutex_;  // guards the rest
-  uint64_t found_at_ = 0;
-  InodeRef file_;
-  client::VersionId version_;
+  LastGoodLists last_good_{parts_.shadows};
+  std::map<Ino, Loaded> loaded_{{kRootIno, {}}};  // the root's may have gone since the last mount
   std::map<std::string, Stamp> own_files_{{std::string(kOwnListName), {}}};
-  std::shared_ptr<const IgnoreRules> rules_ = std::make_shared<IgnoreRules>();
+  std::shared_ptr<const MachineList> own_ = std::make_shared<MachineList>();
 };
 
 }  // namespace kvfs::fs

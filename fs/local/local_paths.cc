@@ -210,8 +210,8 @@ Task<FsResult<std::optional<LocalPaths::Explanation>>> LocalPaths::Explain(std::
     KVFS_CO_ASSIGN_OR_RETURN(
         node, co_await HoldNode(local, local->Lookup(border_->LocalParent(parent), name)));
     if (!explanation.has_value()) {
-      const auto rules = co_await GetRules();
-      const auto line = rules->ReasonFor(path.substr(0, end), found.is_directory);
+      KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await lists()->Get(parent));
+      const auto line = rules.ReasonFor(path.substr(0, end), found.is_directory);
       explanation.emplace().reason =
           path.substr(0, end) +
           (line.has_value() ? " matches " + *line

@@ -72,7 +72,7 @@ class LocalPaths {
   Task<Errno> Remove(Entry* entry);
   // Returns nullopt if the path is not local.
   Task<FsResult<std::optional<Explanation>>> Explain(std::string path);
-  Task<std::shared_ptr<const IgnoreRules>> GetRules() { return border_->parts().lists->Get(); }
+  ListLoader* lists() { return border_->parts().lists; }
   SharedMatches* shared_matches() { return &shared_matches_; }
   LocalHistory* history() { return &history_; }
   PathMover* path_mover() { return &path_mover_; }

@@ -1,12 +1,13 @@
 #include "fs/local/node_copy.h"
 
 #include "fs/files/content_reader.h"
+#include "fs/local/vfs_sink.h"
 #include "fs/model/posix.h"
 
 namespace kvfs::fs {
 namespace {
 
-using BlockUser = std::function<Task<Errno>(uint64_t offset, Bytes block)>;
+using BlockUser = std::function<Task<Errno>(uint64_t offset, const ReadPieces* block)>;
 using HandleUser = std::function<Task<Errno>(uint64_t handle)>;
 
 constexpr uint64_t kCopiedBlockBytes = 1U << 20;
@@ -27,7 +28,7 @@ Task<Errno> ReadNodeBlocks(Vfs* vfs, const Attr* file, const env::StopFlag* stop
       KVFS_CO_RETURN_IF_ERROR(Errno(*stop ? EINTR : 0));
       KVFS_CO_ASSIGN_OR_RETURN(const ReadPieces pieces,
                                co_await vfs->Read(file->ino, handle, offset, kCopiedBlockBytes));
-      const Errno used = co_await (*use)(offset, JoinPieces(pieces));
+      const Errno used = co_await (*use)(offset, &pieces);
       KVFS_CO_RETURN_IF_ERROR(used);
     }
     co_return Errno();
@@ -58,41 +59,29 @@ Task<FsResult<Bytes>> ReadStart(Vfs* vfs, Ino file, uint64_t size) {
 }
 
 Task<Errno> CopyContent(Vfs* vfs, const Attr* source, Ino copy, const env::StopFlag* stop) {
-  const HandleUser fill = [&](uint64_t handle) -> Task<Errno> {
-    const BlockUser write = [&](uint64_t offset, Bytes block) -> Task<Errno> {
-      const auto written = co_await vfs->Write(copy, handle, offset, std::move(block));
-      co_return written.ok() ? Errno() : written.error();
-    };
-    const Errno copied = co_await ReadNodeBlocks(vfs, source, stop, &write);
-    KVFS_CO_RETURN_IF_ERROR(copied);
-    co_return co_await vfs->Flush(copy, handle);
+  KVFS_CO_ASSIGN_OR_RETURN(vfs_sink::Content content, co_await vfs_sink::Content::Open(vfs, copy));
+  const BlockUser write = [&](uint64_t offset, const ReadPieces* block) -> Task<Errno> {
+    for (const ReadPiece& piece : *block) {
+      if (piece.buffer != nullptr) {
+        KVFS_CO_RETURN_IF_ERROR(
+            co_await content.Write(offset, piece.buffer->substr(piece.offset, piece.size)));
+      }
+      offset += piece.size;
+    }
+    co_return Errno();
   };
-  co_return co_await WithOpenNode(vfs, copy, O_WRONLY, &fill);
+  const Errno copied = co_await ReadNodeBlocks(vfs, source, stop, &write);
+  const Errno closed = co_await content.Close(source->size);
+  co_return copied.ok() ? closed : copied;
 }
 
 Task<Errno> CopyAttributes(Vfs* vfs, const Attr* source, Ino copy) {
-  KVFS_CO_ASSIGN_OR_RETURN(const auto inherited, co_await vfs->ListXattrs(copy));
-  for (const Bytes& name : inherited) {
-    const Errno removed = co_await vfs->RemoveXattr(copy, name);
-    KVFS_CO_RETURN_IF_ERROR(removed);
-  }
+  std::map<Bytes, Bytes> xattrs;
   KVFS_CO_ASSIGN_OR_RETURN(const auto names, co_await vfs->ListXattrs(source->ino));
   for (const Bytes& name : names) {
-    KVFS_CO_ASSIGN_OR_RETURN(const Bytes value, co_await vfs->GetXattr(source->ino, name));
-    const Errno set = co_await vfs->SetXattr(copy, name, value, 0, false);
-    KVFS_CO_RETURN_IF_ERROR(set);
+    KVFS_CO_ASSIGN_OR_RETURN(xattrs[name], co_await vfs->GetXattr(source->ino, name));
   }
-  const SetAttrRequest request{.set_mode = !S_ISLNK(source->mode),
-                               .set_gid = true,
-                               .set_atime = true,
-                               .set_mtime = true,
-                               .mode = source->mode & ALLPERMS,
-                               .gid = source->gid,
-                               .atime = source->atime,
-                               .mtime = source->mtime};
-  const Credentials root;
-  const auto set = co_await vfs->SetAttr(copy, request, root);
-  co_return set.ok() ? Errno() : set.error();
+  co_return co_await vfs_sink::SetAttributes(vfs, copy, *source, std::move(xattrs));
 }
 
 Task<FsResult<bool>> HaveSameContent(Vfs* vfs, const Attr* one, const Attr* other,
@@ -105,10 +94,10 @@ Task<FsResult<bool>> HaveSameContent(Vfs* vfs, const Attr* one, const Attr* othe
     is_same = target == other_target;
   } else if (is_same && S_ISREG(one->mode)) {
     const HandleUser compare = [&](uint64_t handle) -> Task<Errno> {
-      const BlockUser check = [&](uint64_t offset, Bytes block) -> Task<Errno> {
+      const BlockUser check = [&](uint64_t offset, const ReadPieces* block) -> Task<Errno> {
         KVFS_CO_ASSIGN_OR_RETURN(const ReadPieces pieces,
                                  co_await vfs->Read(other->ino, handle, offset, kCopiedBlockBytes));
-        is_same = is_same && JoinPieces(pieces) == block;
+        is_same = is_same && JoinPieces(pieces) == JoinPieces(*block);
         co_return Errno();
       };
       co_return co_await ReadNodeBlocks(vfs, one, stop, &check);

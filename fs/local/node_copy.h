@@ -12,7 +12,7 @@ Task<FsResult<HeldNode>> CommitBuffered(Vfs* vfs, HeldNode file);
 // Returns the first `size` bytes of a file, or all if it has fewer.
 Task<FsResult<Bytes>> ReadStart(Vfs* vfs, Ino file, uint64_t size);
 Task<Errno> CopyContent(Vfs* vfs, const Attr* source, Ino copy, const env::StopFlag* stop);
-// Copies extended attributes, mode, group and times.
+// Copies owner, extended attributes, mode and times.
 Task<Errno> CopyAttributes(Vfs* vfs, const Attr* source, Ino copy);
 // Compares type and content. Any two directories are the same.
 Task<FsResult<bool>> HaveSameContent(Vfs* vfs, const Attr* one, const Attr* other,

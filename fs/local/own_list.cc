@@ -96,22 +96,57 @@ std::optional<std::string> PathBeside(const std::string& file, ByteView name) {
   return path.empty() ? std::nullopt : std::optional(path.substr(1));
 }
 
+// Returns the character that a line `#escape=CHARACTER` chooses.
+Result<Bytes> EscapeChosenBy(ByteView setting) {
+  setting = WithoutBlanks(setting);
+  const ByteView escape = setting.starts_with('=') ? WithoutBlanks(setting.substr(1)) : ByteView();
+  if (unicode::CodePoints(escape).size() != 1) {
+    return Status::InvalidArgument("it must name one character, as in #escape=|");
+  }
+  return Bytes(escape);
+}
+
+Bytes WithAllReplaced(Bytes text, ByteView from, ByteView to) {
+  for (size_t at = text.find(from); at != Bytes::npos; at = text.find(from, at + to.size())) {
+    text.replace(at, from.size(), to);
+  }
+  return text;
+}
+
+// As in Syncthing on Linux, a backslash still escapes, and two escapes stand for the chosen one.
+Bytes WithBackslashes(ByteView line, const Bytes& escape) {
+  return WithAllReplaced(WithAllReplaced(Bytes(line), escape, "\\"), "\\\\", "\\" + escape);
+}
+
 }  // namespace
 
 class OwnList::Parser {
  public:
   explicit Parser(const ListFiles& files) : files_(files) {}
 
-  Result<OwnList> Run() {
+  OwnList Run() {
     for (const ByteView line : kBuiltInLines) {
-      KVFS_RETURN_IF_ERROR(AddPattern("Syncthing's own files", unicode::CodePoints(line)));
+      Note(AddPattern("Syncthing's own files", unicode::CodePoints(line)));
     }
-    KVFS_RETURN_IF_ERROR(AddFile(std::string(kOwnListName)));
+    Note(AddFile(std::string(kOwnListName)));
     return std::move(list_);
   }
   const std::string& missing() const { return missing_; }
 
  private:
+  // The file that is being read.
+  struct File {
+    std::string path;
+    std::optional<Bytes> escape{};
+    bool has_patterns = false;
+  };
+
+  void Note(const Status& added) {
+    if (list_.error_.empty()) {
+      list_.error_ = added.message();
+    }
+  }
+
   // NOLINTNEXTLINE(misc-no-recursion): each file is read once, and their number is limited
   Status AddFile(const std::string& path) {
     constexpr size_t kMaxFiles = 100;
@@ -121,45 +156,56 @@ class OwnList::Parser {
     if (included_.size() > kMaxFiles) {
       return Status::InvalidArgument("the list has more than 100 files");
     }
-    const auto file = files_.find(path);
-    if (file == files_.end()) {
-      missing_ = path;
+    const auto found = files_.find(path);
+    if (found == files_.end()) {
+      missing_ = missing_.empty() ? path : missing_;
       return Status::NotFound(path + " does not exist");
     }
-    if (!file->second.ok()) {
-      return Status::InvalidArgument(path + " " + file->second.status().message());
+    if (!found->second.ok()) {
+      return Status::InvalidArgument(path + " " + found->second.status().message());
     }
-    const Bytes& text = *file->second;
-    bytes_ += text.size() + 1;
+    const ListText readable = ReadableTextOf(*found->second);
+    if (!readable.error.empty()) {
+      Note(Status::InvalidArgument(path + " " + readable.error));
+    }
+    bytes_ += readable.text.size();
     if (bytes_ > kMaxIgnoreFileBytes) {
       return Status::InvalidArgument(path + " makes the list larger than 64 KiB");
     }
+    File file{.path = path};
     size_t number = 0;
-    for (const ByteView line : LinesOfList(text)) {
+    for (const ByteView line : LinesOfList(readable.text)) {
       const std::string quoted = QuoteIgnoreLine(++number, line);
-      if (const Status added = AddLine(path, quoted, WithoutBlanks(line)); !added.ok()) {
-        return added.Annotate(path + ", " + quoted);
+      if (const Status added = AddLine(&file, quoted, WithoutBlanks(line)); !added.ok()) {
+        Note(added.Annotate(path + ", " + quoted));
       }
     }
     return Status::Ok();
   }
 
   // NOLINTNEXTLINE(misc-no-recursion): see AddFile()
-  Status AddLine(const std::string& path, const std::string& quoted, ByteView line) {
+  Status AddLine(File* file, const std::string& quoted, ByteView written) {
+    constexpr ByteView kEscape = "#escape";
     constexpr ByteView kInclude = "#include";
-    if (line.starts_with("//")) {
+    if (written.starts_with("//")) {
       return Status::Ok();
     }
-    if (line.contains('\0') || !unicode::IsUtf8(line)) {
+    if (!unicode::IsUtf8(written)) {
       return Status::InvalidArgument("it is not UTF-8; save the file in that encoding");
     }
-    if (line.contains('\r')) {
+    if (written.contains('\r')) {
       return Status::InvalidArgument("it has a carriage return inside; end lines with LF or CRLF");
     }
-    if (line.starts_with("#escape")) {
-      return Status::InvalidArgument(
-          "only \\ can be the escape character; rewrite the list for it");
+    if (written.starts_with(kEscape)) {
+      if (file->escape.has_value() || file->has_patterns) {
+        return Status::InvalidArgument("a file can have one such line, before its patterns");
+      }
+      KVFS_ASSIGN_OR_RETURN(file->escape, EscapeChosenBy(written.substr(kEscape.size())));
+      return Status::Ok();
     }
+    const Bytes rewritten = WithBackslashes(written, file->escape.value_or("\\"));
+    const ByteView line = rewritten;
+    const std::string& path = file->path;
     if (line.starts_with(kInclude)) {
       if (!seen_includes_.emplace(line).second) {
         return Status::Ok();  // Syncthing skips a line that it has seen
@@ -176,8 +222,10 @@ class OwnList::Parser {
     if (pattern.empty() || pattern.starts_with(U"//")) {
       return Status::Ok();
     }
+    file->has_patterns = true;
+    KVFS_RETURN_IF_ERROR(AddPattern(quoted + " of " + path, pattern));
     list_.text_.append(line).append("\n");
-    return AddPattern(quoted + " of " + path, pattern);
+    return Status::Ok();
   }
 
   Status AddPattern(std::string quoted, std::u32string_view line) {
@@ -218,10 +266,11 @@ class OwnList::Parser {
 
 std::string OwnList::NextFile(const ListFiles& files) {
   Parser parser(files);
-  return parser.Run().ok() ? "" : parser.missing();
+  parser.Run();
+  return parser.missing();
 }
 
-Result<OwnList> OwnList::Parse(const ListFiles& files) { return Parser(files).Run(); }
+OwnList OwnList::Parse(const ListFiles& files) { return Parser(files).Run(); }
 
 const std::string* OwnList::Match(ByteView path) const {
   if (is_empty()) {

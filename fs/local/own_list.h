@@ -19,15 +19,17 @@ class OwnList {
  public:
   // Returns the path of a file that Parse() needs and that `files` lacks, or "".
   static std::string NextFile(const ListFiles& files);
-  // Fails, with the line and the reason, unless the list can be obeyed exactly.
-  static Result<OwnList> Parse(const ListFiles& files);
+  // The lines that can be obeyed hold, whatever is wrong with the others.
+  static OwnList Parse(const ListFiles& files);
 
   // Returns the line for which Syncthing ignores the path, or null. The first match decides.
   const std::string* Match(ByteView path) const;
   // Whether an exception may take something below an ignored directory out of that.
   bool MayExceptBelow(ByteView directory) const;
   bool is_empty() const { return patterns_.empty(); }  // there is no such file
-  // The lines of all files, as one list that means the same.
+  // The first line or file that cannot be obeyed exactly, and why; or empty.
+  const std::string& error() const { return error_; }
+  // The good lines of all files, as one list that means the same.
   const Bytes& text() const { return text_; }
 
  private:
@@ -42,6 +44,7 @@ class OwnList {
 
   std::vector<Pattern> patterns_;
   Bytes text_;
+  std::string error_;
 };
 
 }  // namespace kvfs::fs

@@ -8,10 +8,10 @@ namespace {
 
 using ::testing::HasSubstr;
 
-Result<OwnList> OwnListOf(const Bytes& text) { return OwnList::Parse({{".stignore", text}}); }
+OwnList OwnListOf(const Bytes& text) { return OwnList::Parse({{".stignore", text}}); }
 
 bool IsIgnoredBy(const Bytes& text, ByteView path) {
-  return OwnListOf(text)->Match(path) != nullptr;
+  return OwnListOf(text).Match(path) != nullptr;
 }
 
 TEST(OwnList, FirstMatchWins) {
@@ -36,7 +36,7 @@ TEST(OwnList, ReadsTextAsEditorsSaveIt) {
 }
 
 TEST(OwnList, ExceptionsReachIntoIgnoredDirectories) {
-  const OwnList list = *OwnListOf("/first\n!/a/b\n!/first/x\n*");
+  const OwnList list = OwnListOf("/first\n!/a/b\n!/first/x\n*");
   EXPECT_TRUE(list.MayExceptBelow("/a"));
   EXPECT_FALSE(list.MayExceptBelow("/other"));
   EXPECT_FALSE(list.MayExceptBelow("/first"));
@@ -47,13 +47,39 @@ TEST(OwnList, AsksForIncludedFilesAndJoinsThem) {
   EXPECT_EQ(OwnList::NextFile(files), "d/more");
   files.emplace("d/more", Bytes("b\n"));
   EXPECT_EQ(OwnList::NextFile(files), "");
-  EXPECT_EQ(OwnList::Parse(files)->text(), "a\nb\nc\n");
+  EXPECT_EQ(OwnList::Parse(files).text(), "a\nb\nc\n");
 }
 
 TEST(OwnList, ErrorNamesTheLine) {
   for (const Bytes line : {"[a", "!", "caf\xe9", "#include ../x", "#include .stignore"}) {
-    EXPECT_THAT(OwnListOf("good\n" + line).status().message(), HasSubstr(".stignore, line 2"));
+    EXPECT_THAT(OwnListOf("good\n" + line).error(), HasSubstr(".stignore, line 2"));
   }
+}
+
+TEST(OwnList, GoodLinesHoldBesideBadOnes) {
+  for (const Bytes line : {"[a", "caf\xe9", "#include absent", "#escape=|", "a\rb"}) {
+    const OwnList list = OwnListOf("before\n" + line + "\nafter\n");
+    EXPECT_NE(list.error(), "") << line;
+    EXPECT_TRUE(list.Match("/before") != nullptr && list.Match("/after") != nullptr) << line;
+  }
+  using std::string_literals::operator""s;
+  for (const Bytes& text : {"\xff\xfek\0\r\0\n\0"s, "x\rk\r"s, "k\n" + Bytes(70'000, 'x')}) {
+    EXPECT_NE(OwnListOf(text).error(), "");
+    EXPECT_TRUE(IsIgnoredBy(text, "/k"));
+  }
+}
+
+TEST(OwnList, EscapeLineChoosesTheEscapeOfItsFile) {
+  EXPECT_EQ(OwnListOf("#escape=\\\n*.key").error(), "");
+  EXPECT_TRUE(IsIgnoredBy("#escape=\\\n*.key", "/bank.key"));
+  const OwnList list = OwnList::Parse(
+      {{".stignore", Bytes("#escape = |\na|*\nb||\n#include more")}, {"more", Bytes("c|*")}});
+  EXPECT_EQ(list.error(), "");
+  for (const OwnList& one : {list, OwnListOf(list.text())}) {
+    EXPECT_TRUE(one.Match("/a*") != nullptr && one.Match("/ax") == nullptr);
+    EXPECT_TRUE(one.Match("/b|") != nullptr && one.Match("/c|x") != nullptr);
+  }
+  EXPECT_THAT(OwnListOf("#escape=ab").error(), HasSubstr("one character"));
 }
 
 TEST(OwnList, ManyStarsTakeNoExponentialTime) {

@@ -111,9 +111,6 @@ Task<FsResult<BorderMover::Crossing>> PathMover::Move(std::string path, Side tar
 }
 
 Task<Errno> PathMover::ObeyLists(std::string path) {
-  if (border_->parts().lists->is_known_absent()) {
-    co_return Errno();
-  }
   KVFS_CO_ASSIGN_OR_RETURN(const Place place, co_await Resolve(path));
   if (place.found.side != Side::kShared || place.entry.name.empty()) {
     co_return Errno();
@@ -187,8 +184,8 @@ Task<Errno> PathMover::UniteDirectory(EntryName made) {
                            co_await PathOfDirectory(parts.client, made.parent));
   if (group.side == Side::kLocal) {
     // `.kvfsignore` does not apply in a git directory, so only the own list keeps one here.
-    const auto rules = co_await parts.lists->Get();
-    if (!group.kind->is_git || !rules->own.is_empty()) {
+    KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await parts.lists->Get(kRootIno));
+    if (!group.kind->is_git || !rules.own->is_empty()) {
       co_return Errno();
     }
   }

@@ -24,7 +24,8 @@ class PrivateFiles {
 
     Ino ino = 0;
     EntryName entry{};
-    HeldNode node;  // null if a restart has not found the file
+    HeldNode node;       // null if a restart has not found the file
+    HeldNode directory;  // only after a restart, and null for the root
     int64_t made_micros = 0;
 
     env::AsyncMutex mutex;         // held during each call on the content
@@ -46,9 +47,9 @@ class PrivateFiles {
 
   // Follows the start of the local store. Finds the files that the last mount has left.
   Task<Errno> Load();
-  // Follows the start of the shared store, and shares them.
+  // Follows the start of the shared store, and ends their holds.
   Task<void> Start();
-  // Precedes the stop of the stores, and ends all holds.
+  // Precedes the stop of the stores, and ends the holds of the closed files.
   Task<Errno> Stop();
 
   bool any() const { return any_; }
@@ -99,7 +100,7 @@ class PrivateFiles {
   Task<Errno> AwaitShared();
 
  private:
-  enum class When : uint8_t { kIfDue, kNow };
+  enum class When : uint8_t { kIfDue, kIfClosed, kNow };
   // A spool whose file has got its content.
   struct Spent {
     std::shared_ptr<Spool> spool;
@@ -128,10 +129,14 @@ class PrivateFiles {
   // Gives the content a local name of its own, since its file has gone or has other content. It may
   // be that of a local file, so only the user can share it. Requires the file's mutex.
   Task<Errno> Rescue(File* file);
+  // Makes the file a local one, since its program has ended before it showed what the file is for.
+  Task<Errno> KeepHome(File* file);
+  // Gives the spool a local name.
+  Task<Errno> MoveSpool(File* file, EntryName place);
   Task<Errno> ResumeAbandoned();
   Task<Errno> Resume(Spool::Owner owner);
-  // Returns null if the file is not in the directory.
-  Task<FsResult<HeldNode>> FindAbandoned(Spool::Owner owner, Bytes* name);
+  // Sets the file's name, node and directory, if it is still in that directory.
+  Task<Errno> FindAbandoned(File* file);
   Task<Errno> ShareAll(When when);
   // Forgets the files that no call can concern any more.
   Task<Errno> Prune(When when);

@@ -1,6 +1,7 @@
 // PrivateFiles: ending the holds, also those that a crash has interrupted.
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "fs/history/restore/past_tree.h"
@@ -47,8 +48,9 @@ std::optional<int64_t> PrivateFiles::EndOf(const File& file) const {
 }
 
 bool PrivateFiles::MayEnd(const File& file, When when) const {
-  if (when == When::kIfDue) {
-    return EndOf(file).value_or(INT64_MAX) <= Now();
+  if (when != When::kNow) {
+    const std::optional<int64_t> end = EndOf(file);
+    return end.has_value() && (when == When::kIfClosed || *end <= Now());
   }
   const std::lock_guard lock(mutex_);
   return !file.ended_micros.has_value() && !file.is_removed && file.pins == 0;
@@ -115,26 +117,47 @@ Task<Errno> PrivateFiles::Discard(std::vector<Spent> spent) {
   co_return first;
 }
 
+Task<Errno> PrivateFiles::MoveSpool(File* file, EntryName place) {
+  const auto guard = co_await shadows_->Lock();
+  Ino shadow = border_->LocalParent(place.parent);
+  if (shadow == 0) {
+    KVFS_CO_ASSIGN_OR_RETURN(shadow, co_await border_->PrepareParent(place.parent));
+  }
+  KVFS_CO_RETURN_IF_ERROR(co_await file->spool->MoveTo(shadow, place.name));
+  (void)co_await shadows_->Refresh(place.parent);  // only the directory's times depend on it
+  co_return Errno();
+}
+
+Task<Errno> PrivateFiles::KeepHome(File* file) {
+  assert(file->node != nullptr && file->node->size == 0 && "nothing of it has been shared");
+  const StoredHandle spool = file->spool->file();
+  const SetAttrRequest rights{.set_mode = true,
+                              .set_uid = true,
+                              .set_gid = true,
+                              .mode = file->node->mode & ACCESSPERMS,
+                              .uid = file->node->uid,
+                              .gid = file->node->gid};
+  KVFS_CO_ASSIGN_OR_RETURN(std::ignore, co_await spool.store->SetAttr(spool.ino, rights, {}));
+  const Errno moved = co_await MoveSpool(file, file->entry);
+  if (moved == Errno(EEXIST)) {
+    co_return co_await Rescue(file);
+  }
+  KVFS_CO_RETURN_IF_ERROR(moved);
+  warn_(
+      "the temporary file " + file->entry.name +
+      " was being written when the mount ended, and stays on this machine; see `kvfs local list`");
+  // If this fails, `status` reports that the local file hides a shared one.
+  (void)co_await shared_->Unlink(file->entry.parent, file->entry.name, PathAttempt::kRepeated);
+  co_return Errno();
+}
+
 Task<Errno> PrivateFiles::Rescue(File* file) {
   constexpr size_t kMaxStemBytes = 200;
   EntryName place{file->entry.parent, file->entry.name.substr(0, kMaxStemBytes) + ".recovered-" +
                                           std::to_string(file->ino)};
-  {
-    const auto guard = co_await shadows_->Lock();
-    FsResult<Ino> shadow = border_->LocalParent(place.parent);
-    if (*shadow == 0) {
-      shadow = co_await border_->PrepareParent(place.parent);
-    }
-    if (!shadow.ok()) {  // its directory has gone too
-      place.parent = kRootIno;
-      shadow = co_await border_->PrepareParent(place.parent);
-    }
-    if (!shadow.ok()) {
-      co_return shadow.error();
-    }
-    const Errno moved = co_await file->spool->MoveTo(*shadow, place.name);
-    KVFS_CO_RETURN_IF_ERROR(moved);
-    (void)co_await shadows_->Refresh(place.parent);  // only the directory's times depend on it
+  if (!(co_await MoveSpool(file, place)).ok()) {  // its directory has gone too
+    place.parent = kRootIno;
+    KVFS_CO_RETURN_IF_ERROR(co_await MoveSpool(file, place));
   }
   const std::shared_ptr<Spool> spool = std::exchange(file->spool, nullptr);
   {
@@ -271,26 +294,27 @@ Task<env::PassResult> PrivateFiles::RunPass() {
 // ---- Starting and stopping ----
 
 // The shared store serves only what has been looked up, so this walks the directory's path.
-Task<FsResult<HeldNode>> PrivateFiles::FindAbandoned(Spool::Owner owner, Bytes* name) {
+Task<Errno> PrivateFiles::FindAbandoned(File* file) {
   KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
-                           co_await PathOfDirectory(border_->parts().client, owner.directory));
+                           co_await PathOfDirectory(border_->parts().client, file->entry.parent));
   if (path.starts_with('?')) {
-    co_return HeldNode();
+    co_return Errno();
   }
-  HeldNode above;
   Ino directory = kRootIno;
   for (const Bytes& step : history::SplitPath(path)) {
-    KVFS_CO_ASSIGN_OR_RETURN(above, co_await HoldNode(shared_, shared_->Lookup(directory, step)));
-    directory = above->ino;
+    KVFS_CO_ASSIGN_OR_RETURN(file->directory,
+                             co_await HoldNode(shared_, shared_->Lookup(directory, step)));
+    directory = file->directory->ino;
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto entries, co_await ListEntries(shared_, directory));
   const auto found =
-      std::ranges::find(entries, owner.file, [](const DirEntry& one) { return one.ref.ino; });
-  if (found == entries.end()) {
-    co_return HeldNode();
+      std::ranges::find(entries, file->ino, [](const DirEntry& one) { return one.ref.ino; });
+  if (found != entries.end()) {
+    file->entry = {directory, found->name};
+    KVFS_CO_ASSIGN_OR_RETURN(file->node,
+                             co_await HoldNode(shared_, shared_->Lookup(directory, found->name)));
   }
-  *name = found->name;
-  co_return co_await HoldNode(shared_, shared_->Lookup(directory, found->name));
+  co_return Errno();
 }
 
 Task<Errno> PrivateFiles::Resume(Spool::Owner owner) {
@@ -300,7 +324,7 @@ Task<Errno> PrivateFiles::Resume(Spool::Owner owner) {
   file->made_micros = INT64_MIN;
   file->hold.has_writer = false;
   file->hold.closed_micros = Now() - PrivateHold::kRenameMicros;
-  KVFS_CO_ASSIGN_OR_RETURN(file->node, co_await FindAbandoned(owner, &file->entry.name));
+  KVFS_CO_RETURN_IF_ERROR(co_await FindAbandoned(file.get()));
   const Credentials root;
   KVFS_CO_ASSIGN_OR_RETURN(file->spool, co_await Spool::Open(shadows_->vfs(), owner, root));
   const StoredHandle spool = file->spool->file();
@@ -308,6 +332,12 @@ Task<Errno> PrivateFiles::Resume(Spool::Owner owner) {
   if (!content.ok()) {
     (void)co_await file->spool->Close();  // nothing was written through it
     co_return content.error();
+  }
+  // Its rename to a local name may have been next, or even have been undone by a power loss.
+  if (file->node != nullptr && file->node->size == 0 && content->size > 0) {
+    const Errno kept = co_await KeepHome(file.get());
+    const Errno closed = file->spool != nullptr ? co_await file->spool->Close() : Errno();
+    co_return FirstError(kept, closed);
   }
   file->content = *content;
   Add(file);
@@ -344,7 +374,7 @@ Task<void> PrivateFiles::Start() {
 
 Task<Errno> PrivateFiles::Stop() {
   co_await job_.Stop();
-  const Errno shared = co_await ShareAll(When::kNow);
+  const Errno shared = co_await ShareAll(When::kIfClosed);
   const Errno pruned = co_await Prune(When::kNow);
   co_return FirstError(shared, pruned);
 }

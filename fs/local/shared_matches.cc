@@ -40,24 +40,26 @@ void SharedMatches::NoteDirectory(Ino directory) {
 }
 
 // A machine's own list does not count, since it often names what the others share.
-Task<FsResult<bool>> SharedMatches::Matches(EntryName entry, bool is_directory) {
-  if (!rules_->shared.MayMatch(entry.name, is_directory)) {
+Task<FsResult<bool>> SharedMatches::Matches(EntryName entry, bool is_directory,
+                                            const IgnoreRules* rules) {
+  if (!rules->MayMatchShared(entry.name, is_directory)) {
     co_return false;
   }
   KVFS_CO_ASSIGN_OR_RETURN(const std::string path,
                            co_await PathOfDirectory(border_->parts().client, entry.parent));
-  if (rules_->shared.Match(path + "/" + entry.name, is_directory) == nullptr) {
+  if (!rules->MatchShared(path + "/" + entry.name, is_directory).has_value()) {
     co_return false;
   }
   co_return co_await border_->Matches(std::move(entry), is_directory);
 }
 
-Task<Errno> SharedMatches::Consider(EntryName entry, Border::Found found) {
+Task<Errno> SharedMatches::Consider(EntryName entry, Border::Found found,
+                                    const IgnoreRules* rules) {
   if (found.side == Side::kNone ||
       (entry.parent == kRootIno && IsOutsideLiveTree("/" + entry.name))) {
     co_return Errno();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await Matches(entry, found.is_directory));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await Matches(entry, found.is_directory, rules));
   if (matches) {
     found_.insert(std::move(entry));
     co_return Errno();
@@ -70,12 +72,13 @@ Task<Errno> SharedMatches::Consider(EntryName entry, Border::Found found) {
 
 Task<Errno> SharedMatches::Step() {
   constexpr uint32_t kPageEntries = 512;
+  ListLoader* const lists = border_->parts().lists;
   if (!work_.names.empty()) {
     const EntryName entry = *work_.names.begin();
     KVFS_CO_ASSIGN_OR_RETURN(const Border::Found found,
                              co_await border_->FindShared(entry.parent, entry.name));
-    const Errno considered = co_await Consider(entry, found);
-    KVFS_CO_RETURN_IF_ERROR(considered);
+    KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await lists->Get(entry.parent));
+    KVFS_CO_RETURN_IF_ERROR(co_await Consider(entry, found, &rules));
     work_.names.erase(entry);
     co_return Errno();
   }
@@ -84,12 +87,12 @@ Task<Errno> SharedMatches::Step() {
   const auto page = co_await border_->parts().names->ReadDirectory(
       directory, next->second, kPageEntries, /*with_attrs=*/false, Freshness::kRecent);
   KVFS_CO_RETURN_IF_ERROR(page.ok() || page.error() == Errno(ENOENT) ? Errno() : page.error());
+  KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await lists->Get(directory.ino));
   for (size_t i = 0; page.ok() && i < page->entries.size(); ++i) {
     const DirEntry& child = page->entries[i];
     const EntryName entry{directory.ino, child.name};
     const Border::Found found{Side::kShared, child.ref.ino == child.ref.home, child.ref.ino};
-    const Errno considered = co_await Consider(entry, found);
-    KVFS_CO_RETURN_IF_ERROR(considered);
+    KVFS_CO_RETURN_IF_ERROR(co_await Consider(entry, found, &rules));
   }
   if (page.ok() && page->more) {
     next->second = page->next_cookie;
@@ -130,16 +133,15 @@ Task<void> SharedMatches::SearchInBackground() {
 
 Task<FsResult<SharedMatches::Report>> SharedMatches::Get(std::string path, size_t limit) {
   const auto guard = co_await searching_.Lock();
-  const auto rules = co_await border_->parts().lists->Get();
+  ListLoader* const lists = border_->parts().lists;
+  KVFS_CO_ASSIGN_OR_RETURN(const ListLoader::Survey survey, co_await lists->SurveyAll());
   {
     const std::lock_guard lock(mutex_);
-    if (needs_walk_ || rules->shared.patterns != rules_->shared.patterns ||
-        work_.names.size() > kMaxChangedNames) {
-      rules_ = rules;
+    if (needs_walk_ || work_.names.size() > kMaxChangedNames) {
       found_.clear();
       work_ = {};
       changed_ = {};
-      needs_walk_ = rules->shared.patterns.empty();
+      needs_walk_ = !survey.has_shared_patterns;
       if (!needs_walk_) {
         changed_.directories[kRootIno] = 0;
       }
@@ -155,7 +157,9 @@ Task<FsResult<SharedMatches::Report>> SharedMatches::Get(std::string path, size_
   for (auto next = found_.begin(); next != found_.end() && report.paths.size() <= limit;) {
     KVFS_CO_ASSIGN_OR_RETURN(const Border::Found found,
                              co_await border_->Find(next->parent, next->name));
-    KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await Matches(*next, found.is_directory));
+    KVFS_CO_ASSIGN_OR_RETURN(const IgnoreRules rules, co_await lists->Get(next->parent));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool matches,
+                             co_await Matches(*next, found.is_directory, &rules));
     KVFS_CO_ASSIGN_OR_RETURN(std::string its_path,
                              co_await PathOfDirectory(border_->parts().client, next->parent));
     its_path += "/" + next->name;

@@ -1,5 +1,5 @@
-// SharedMatches: finds the shared paths that `.kvfsignore` matches. The first call of Get() after a
-// start or an edit of the list walks the tree; later ones look only at the names that have changed.
+// SharedMatches: finds the shared paths that a `.kvfsignore` matches. The first call of Get() after
+// a start or an edit of a list walks its tree; later ones look only at the names that have changed.
 // Borrows its arguments. Thread-safe.
 #pragma once
 
@@ -42,8 +42,9 @@ class SharedMatches {
   bool CanSearch() const;
   Task<Errno> Search(int64_t micros);
   Task<Errno> Step();
-  Task<FsResult<bool>> Matches(EntryName entry, bool is_directory);
-  Task<Errno> Consider(EntryName entry, Border::Found found);
+  Task<FsResult<bool>> Matches(EntryName entry, bool is_directory, const IgnoreRules* rules);
+  // `rules` are those of the entry's directory.
+  Task<Errno> Consider(EntryName entry, Border::Found found, const IgnoreRules* rules);
 
   Border* const border_;
   const env::Env env_;
@@ -54,8 +55,7 @@ class SharedMatches {
   Work changed_;
   bool needs_walk_ = true;  // then changed_ stays empty
 
-  env::AsyncMutex searching_;                 // guards the rest
-  std::shared_ptr<const IgnoreRules> rules_;  // null only while needs_walk_
+  env::AsyncMutex searching_;  // guards the rest
   Work work_;
   std::set<EntryName> found_;  // they may have gone since
 };

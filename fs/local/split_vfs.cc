@@ -12,12 +12,13 @@ namespace kvfs::fs {
 
 VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
   options.on_changes = [this](const ForeignChanges& changes) {
-    if (changes.everything || changes.homes.contains(kRootIno) ||
-        changes.names.contains({kRootIno, Bytes(kIgnoreFileName)})) {
-      lists_.NoteRenamed();
+    const bool may_have_moved =
+        changes.everything ||
+        std::ranges::any_of(changes.records, [](InodeRef ref) { return ref.ino == ref.home; });
+    if (may_have_moved || !changes.homes.empty() || !changes.heirs.empty()) {
+      lists_.NoteMove();
     }
-    if (changes.everything ||
-        std::ranges::any_of(changes.records, [](InodeRef ref) { return ref.ino == ref.home; })) {
+    if (may_have_moved) {
       paths_.FollowSoon();
     }
     if (!changes.heirs.empty() && shadows_.vfs() != nullptr) {
@@ -28,7 +29,7 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
     }
     SharedMatches* const matches = paths_.shared_matches();
     for (const auto& [directory, name] : changes.names) {
-      matches->NoteName({directory, name});
+      NoteName(directory, name);
     }
     for (const Ino directory : changes.homes) {
       matches->NoteDirectory(directory);
@@ -41,8 +42,8 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
 }
 
 void SplitVfsImpl::NoteName(Ino parent, ByteView name) {
-  if (parent == kRootIno && name == kIgnoreFileName) {
-    lists_.NoteRenamed();
+  if (name == kIgnoreFileName) {
+    lists_.NoteList(parent);
   }
   paths_.shared_matches()->NoteName({parent, Bytes(name)});
 }
@@ -60,6 +61,9 @@ Task<Errno> SplitVfsImpl::Start(Credentials owner) {
   Errno started = co_await shadows_.Start();
   if (started.ok()) {
     started = co_await kept_.Load();
+  }
+  if (started.ok()) {
+    started = co_await lists_.Start();
   }
   if (started.ok()) {
     started = co_await private_.Load();
@@ -111,6 +115,7 @@ Task<Errno> SplitVfsImpl::WriteBack() {
 }
 
 Task<void> SplitVfsImpl::ForgetName(Ino directory, Bytes name) {
+  lists_.NoteMove();
   NoteName(directory, name);
   return shared_->ForgetName(directory, std::move(name));
 }

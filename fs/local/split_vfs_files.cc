@@ -25,11 +25,13 @@ Task<FsResult<Attr>> SplitVfsImpl::GetAttr(Ino ino) {
   });
 }
 
-Task<FsResult<Attr>> SplitVfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentials who) {
-  return OnFile(ino, 0, [=, this](Ino file, uint64_t /*handle*/) {
+Task<FsResult<Attr>> SplitVfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentials who,
+                                           uint64_t handle) {
+  return OnFile(ino, handle, [=, this](Ino file, uint64_t open) {
     auto held = FindPrivate(file);
-    return Shown(IsLocalIno(file), held != nullptr ? private_.SetAttr(std::move(held), request, who)
-                                                   : Of(file)->SetAttr(Stored(file), request, who));
+    return Shown(IsLocalIno(file),
+                 held != nullptr ? private_.SetAttr(std::move(held), request, who)
+                                 : Of(file)->SetAttr(Stored(file), request, who, Plain(open)));
   });
 }
 
@@ -65,7 +67,7 @@ Task<FsResult<CreateReply>> SplitVfsImpl::CreateUnnamed(Ino ino, uint32_t mode, 
 
 Task<FsResult<OpenReply>> SplitVfsImpl::Open(Ino ino, int flags, PathAttempt attempt,
                                              Credentials who) {
-  return (flags & O_TRUNC) != 0 && !lists_.is_known_absent()
+  return (flags & O_TRUNC) != 0 && !lists_.IsKnownAbsent(kRootIno)
              ? OpenAfterLists(ino, flags, attempt, who)
              : OpenFile(ino, flags, attempt, who);
 }
@@ -73,7 +75,7 @@ Task<FsResult<OpenReply>> SplitVfsImpl::Open(Ino ino, int flags, PathAttempt att
 // The file may be a list that no name has needed yet, and that is about to be spoilt.
 Task<FsResult<OpenReply>> SplitVfsImpl::OpenAfterLists(Ino ino, int flags, PathAttempt attempt,
                                                        Credentials who) {
-  (void)co_await lists_.Get();
+  (void)co_await lists_.Get(kRootIno);  // the next new name meets the same error
   co_return co_await OpenFile(ino, flags, attempt, who);
 }
 
@@ -172,12 +174,14 @@ Task<FsResult<uint64_t>> SplitVfsImpl::Seek(Ino ino, uint64_t handle, uint64_t o
 
 // After EXDEV the kernel copies the bytes itself.
 Task<FsResult<uint64_t>> SplitVfsImpl::CopyRange(Ino from, uint64_t from_offset, Ino to,
-                                                 uint64_t to_offset, uint64_t size) {
+                                                 uint64_t to_offset, uint64_t size,
+                                                 CopyHandles handles) {
   const auto is_in_place = [this](Ino ino) {
     return moved_.FindOpen(ino) == nullptr && private_.Find(ino) == nullptr;
   };
   return Of(from) == Of(to) && is_in_place(from) && is_in_place(to)
-             ? Of(to)->CopyRange(Stored(from), from_offset, Stored(to), to_offset, size)
+             ? Of(to)->CopyRange(Stored(from), from_offset, Stored(to), to_offset, size,
+                                 {.from = Plain(handles.from), .to = Plain(handles.to)})
              : Ready<FsResult<uint64_t>>(Errno(EXDEV));
 }
 

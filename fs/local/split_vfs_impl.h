@@ -28,7 +28,9 @@ class SplitVfsImpl final : public SplitVfs {
       : shared_(Vfs::Create(Listening(options.shared), client, env)),
         names_({}, client, env, nullptr),
         warn_(options.warn),
-        lists_({this, client, &names_, &shadows_, options.warn}, env),
+        lists_({this, client, &names_, &shadows_, options.warn,
+                [this](Ino directory) { paths_.shared_matches()->NoteDirectory(directory); }},
+               env),
         shadows_(options.local, options.open_local, env, &kernel_),
         kept_(&shadows_, options.shared.jobs),
         border_({shared_.get(), client, &names_, &lists_, &shadows_, &kept_}),
@@ -82,7 +84,8 @@ class SplitVfsImpl final : public SplitVfs {
   Task<FsResult<Attr>> PeekAttr(Ino ino) override;
   Task<FsResult<Attr>> PeekStored(Ino ino) override;
   Task<FsResult<Attr>> GetAttr(Ino ino) override;
-  Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who) override;
+  Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who,
+                               uint64_t handle) override;
   Task<FsResult<Bytes>> ReadLink(Ino ino) override { return Of(ino)->ReadLink(Stored(ino)); }
   Task<FsResult<CreateReply>> CreateUnnamed(Ino ino, uint32_t mode, int flags,
                                             Credentials who) override;
@@ -101,10 +104,9 @@ class SplitVfsImpl final : public SplitVfs {
   Task<FsResult<Bytes>> GetXattr(Ino ino, Bytes name) override;
   Task<FsResult<std::vector<Bytes>>> ListXattrs(Ino ino) override;
   Task<Errno> RemoveXattr(Ino ino, Bytes name) override;
-  bool IsStale(uint64_t handle) override { return shared_->IsStale(handle); }
   bool IsFenced(uint64_t handle) override { return shared_->IsFenced(handle); }
   Task<FsResult<uint64_t>> CopyRange(Ino from, uint64_t from_offset, Ino to, uint64_t to_offset,
-                                     uint64_t size) override;
+                                     uint64_t size, CopyHandles handles) override;
 
   // ---- Directories ----
 
@@ -134,6 +136,7 @@ class SplitVfsImpl final : public SplitVfs {
   void SetEchoSink(EchoSink* sink) override { shared_->SetEchoSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
   Task<Errno> WriteBack() override;
+  std::vector<InodeRef> HeldFiles() const override { return shared_->HeldFiles(); }
   Task<Errno> EndHolds() override { return shared_->EndHolds(); }
   Task<void> ForgetName(Ino directory, Bytes name) override;
   Quotas* quotas() override { return shared_->quotas(); }
@@ -279,6 +282,8 @@ class SplitVfsImpl final : public SplitVfs {
   Task<void> NoteMade(EntryName entry, bool is_directory);
   Task<Errno> Remove(Ino parent, Bytes name, bool is_directory, PathAttempt attempt);
   Task<Errno> RenameAcross(EntryName from, EntryName to, Side target, RenameMode mode);
+  // Follows the move of a shared entry, which may have been one to the desktop's trash.
+  Task<Errno> ShareTrashInfo(EntryName moved);
   // Precedes the removal of a shared directory. Fails with ENOTEMPTY if it has local children.
   Task<Errno> RemoveShadowAt(Ino parent, Bytes name);
 

@@ -1,31 +1,14 @@
 // The calls of SplitVfsImpl that look up, list, make, remove or rename a name.
 #include <cassert>
+#include <format>
 #include <optional>
 #include <utility>
 
+#include "fs/local/rename_rules.h"
 #include "fs/local/split_vfs_impl.h"
-#include "fs/local/staged_name.h"
 #include "fs/model/posix.h"
 
 namespace kvfs::fs {
-namespace {
-
-// Returns the side that a rename gives the new name, or kNone if the lists choose. `exception` is
-// the source's side if the lists would not have given it that.
-Side SidePassedOn(ByteView from, ByteView to, Side side, Side exception) {
-  if (const std::optional<StagedName> staged = ParseStagedName(from)) {
-    const bool is_chosen = staged->stays_home || !staged->final_name.empty();
-    return is_chosen ? side : Side::kNone;
-  }
-  // A backup has the content of the file.
-  if (side == Side::kLocal && OriginalOfBackup(to) == from) {
-    return side;
-  }
-  // Otherwise a temporary name that was local once would keep all files made through it local.
-  return exception == Side::kShared || to.starts_with(from) ? exception : Side::kNone;
-}
-
-}  // namespace
 
 // ---- Looking up and listing ----
 
@@ -188,7 +171,7 @@ Task<FsResult<CreateReply>> SplitVfsImpl::CreateFile(Ino parent, Bytes name, uin
                                                      PathAttempt attempt) {
   return Make<CreateReply>(parent, name, false, [=, this](Vfs* side, Ino at) {
     const bool may_be_private = side == shared_.get() && at != 0 &&
-                                (shadows_.vfs() != nullptr || !lists_.is_known_absent());
+                                (shadows_.vfs() != nullptr || !lists_.IsKnownAbsent(at));
     return may_be_private ? private_.Create({at, name}, mode, flags, who, attempt)
                           : side->CreateFile(at, name, mode, flags, who, attempt);
   });
@@ -293,6 +276,9 @@ Task<Errno> SplitVfsImpl::RenameOn(Side side, EntryName from, EntryName to, Rena
   KVFS_CO_RETURN_IF_ERROR(done);
   KVFS_CO_ASSIGN_OR_RETURN(const auto replaced, co_await private_.Pin(to));
   done = co_await shared_->Rename(from.parent, from.name, to.parent, to.name, mode, attempt);
+  if (from.parent != to.parent) {
+    lists_.NoteMove();
+  }
   NoteName(from.parent, from.name);
   NoteName(to.parent, to.name);
   const Errno unpinned = co_await private_.Unpin(replaced, /*is_removed=*/done.ok());
@@ -310,6 +296,17 @@ Task<Errno> SplitVfsImpl::RenameAcross(EntryName from, EntryName to, Side target
   co_return renamed.ok() ? unpinned : renamed;
 }
 
+Task<Errno> SplitVfsImpl::ShareTrashInfo(EntryName moved) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto trash, co_await border_.TrashOf(moved.parent, trash::kFiles));
+  if (!trash.has_value()) {
+    co_return Errno();
+  }
+  const auto shared = co_await paths_.path_mover()->Move(
+      std::format("{}/{}/{}{}", *trash, trash::kInfo, moved.name, trash::kInfoSuffix),
+      Side::kShared, /*is_dry_run=*/false);
+  co_return shared.ok() || shared.error() == Errno(ENOENT) ? Errno() : shared.error();
+}
+
 Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes new_name,
                                  RenameMode mode, PathAttempt attempt) {
   if (Stored(parent) == 0 || Stored(new_parent) == 0) {
@@ -321,15 +318,18 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
   }
   const EntryName from{parent, std::move(name)};
   const EntryName to{new_parent, std::move(new_name)};
-  if (shadows_.vfs() == nullptr && lists_.is_known_absent() && !IsAlwaysLocal(to.name)) {
-    co_return co_await RenameOn(Side::kShared, from, to, mode, attempt);
+  if (shadows_.vfs() == nullptr && !IsAlwaysLocal(to.name)) {
+    KVFS_CO_ASSIGN_OR_RETURN(const bool leaves_list, co_await lists_.MayApply(from.parent));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool meets_list, co_await lists_.MayApply(to.parent));
+    if (!leaves_list && !meets_list) {
+      co_return co_await RenameOn(Side::kShared, from, to, mode, attempt);
+    }
   }
   KVFS_CO_ASSIGN_OR_RETURN(const Border::Found source,
                            co_await border_.Find(from.parent, from.name));
   KVFS_CO_ASSIGN_OR_RETURN(const Side exception, co_await border_.ExceptionOf(from, source));
-  const Side passed = SidePassedOn(from.name, to.name, source.side, exception);
   KVFS_CO_ASSIGN_OR_RETURN(const Side target,
-                           co_await border_.SideFor(to, source.is_directory, passed));
+                           co_await border_.SideForRenamed(from, source, exception, to));
   const bool crosses = (source.side == Side::kNone ? SideOf(parent) : source.side) != target;
   if (crosses && mode == RenameMode::kExchange) {
     co_return Errno(EXDEV);
@@ -348,6 +348,13 @@ Task<Errno> SplitVfsImpl::Rename(Ino parent, Bytes name, Ino new_parent, Bytes n
     co_return renamed;
   }
   co_await NoteMade(to, source.is_directory);
+  if (target == Side::kShared && from.parent != to.parent) {
+    if (const Errno shared = co_await ShareTrashInfo(to); !shared.ok()) {
+      warn_("the other machines cannot restore " + to.name +
+            " from the trash, because its .trashinfo could not be shared: " +
+            ToJobStatus(shared).message() + "; see `kvfs local list`");
+    }
+  }
   co_return co_await border_.KeepSide(from, /*is_directory=*/false,
                                       source.is_directory ? Side::kNone : exception);
 }

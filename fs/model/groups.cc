@@ -115,7 +115,8 @@ bool IsGitDirectoryName(ByteView name) {
 
 bool MayBeMemberOfUnit(ByteView name) {
   return std::ranges::any_of(DirectoryKinds(), [name](const DirectoryKind& kind) {
-    return !kind.is_git && kind.HasMember({}, name);
+    const bool takes_any_name = kind.members.starts_with('!');
+    return !kind.is_git && !takes_any_name && kind.HasMember({}, name);
   });
 }
 

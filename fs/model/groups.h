@@ -40,7 +40,7 @@ const std::vector<DirectoryKind>& DirectoryKinds();
 bool MayCompleteDirectory(ByteView name);
 // Whether the name, or the last one of the path, alone makes a directory a git directory.
 bool IsGitDirectoryName(ByteView name);
-// Whether a unit of any kind would have this entry as a member.
+// Whether a unit of any kind that names its members would have this entry as one.
 bool MayBeMemberOfUnit(ByteView name);
 // Returns the kind of a directory that has these entries, or null if it is no group.
 const DirectoryKind* KindOfDirectory(ByteView name, const std::set<Bytes>& entries);

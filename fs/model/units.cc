@@ -20,6 +20,11 @@ bool IsWorkName(ByteView name) {
                              [&](const Kind& kind) { return MatchesPattern(kind.work, name); });
 }
 
+bool IsRemovableLock(ByteView name) {
+  return std::ranges::any_of(
+      kKinds, [&](const Kind& kind) { return kind.removes_stale_lock && kind.lock == name; });
+}
+
 Bytes FormerPk() { return "U"; }
 
 Bytes FormerPrefix(uint64_t owner) {

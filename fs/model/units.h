@@ -17,6 +17,8 @@ struct Kind {
   bool keeps_lock_file;             // and also afterwards, so the program locks it
   ByteView work;                    // the pattern of a file that merely opening leaves empty
   ByteView members;                 // the program's entries, as an extended pattern of fnmatch(3)
+  // The program goes by the process number in its lock file, so it deletes another machine's.
+  bool removes_stale_lock = false;
 };
 
 // LMDB needs no row, because its one file is whole on each side.
@@ -49,11 +51,28 @@ inline constexpr auto kKinds = std::to_array<Kind>({
      true,
      "postlist.glass",
      "@(iamglass|flintlock|*.glass|v*.tmp|changes*)"},
+    // MariaDB. Its subdirectories are named after the user's databases.
+    {{"ibdata1", "aria_log_control"},
+     {"aria_log_control", "ibdata1"},
+     "aria_log_control",
+     true,
+     "ib_logfile0",
+     "!(*.pid|*.sock|*.err|*.lower-test)"},
+    // PostgreSQL
+    {{"PG_VERSION", "global", "pg_wal"},
+     {"postmaster.pid", "pg_wal"},
+     "postmaster.pid",
+     false,
+     "postmaster.pid",
+     "@(PG_VERSION|base|global|pg_*|postgresql*.conf|postmaster.*|backup_label*|*.signal)",
+     /*removes_stale_lock=*/true},
 });
 
 // Returns the kind that has this name among its openers, or null.
 const Kind* KindOfName(ByteView name);
 bool IsWorkName(ByteView name);
+// Whether a program deletes a file of this name to get past another machine's lock.
+bool IsRemovableLock(ByteView name);
 
 // The items with a pb::FormerUnit.
 Bytes FormerPk();

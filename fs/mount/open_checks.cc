@@ -36,6 +36,9 @@ Task<Errno> OpenChecks::Check(InodeRef ref, OpenIntent intent) {
   if (!parts_.policy.has_other_writers) {
     co_return Errno();
   }
+  if (record.nlink() > 0) {  // a merge may have undone this mount's deletion
+    parts_.open_set->RemoveOrphan(ref.ino);
+  }
   if ((intent.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR) {
     const Errno writable = co_await parts_.super_journals->CheckWritable(&*inode);
     KVFS_CO_RETURN_IF_ERROR(writable);

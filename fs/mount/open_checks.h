@@ -31,7 +31,7 @@ class OpenChecks {
     Namespace* names = nullptr;
     ConflictHandler* conflicts = nullptr;
     FileManager* files = nullptr;
-    const OpenSet* open_set = nullptr;
+    OpenSet* open_set = nullptr;
     GitIndex* git = nullptr;
     SuperJournals* super_journals = nullptr;
     KernelView* kernel = nullptr;

@@ -105,6 +105,7 @@ VfsImpl::VfsImpl(const VfsOptions& options, client::Client* client, env::Env env
   files_->SetConflictHandler(handler);
   rewind_names_.SetQuotaMeter(&quotas_);
   rewind_names_.SetConflictHandler(handler);
+  files_->SetWriterRule([this](InodeRef ref) { return WriterRuleOf(ref); });
   files_->SetCopyListener([this](Ino ino) { kernel_.ForgetAttributes(ino); });
   files_->SetRoomMaker([this](uint64_t bytes) { return history_.MakeRoom(bytes); });
   // The kernel keeps a file that another mount has unlinked until it needs the memory.

@@ -93,12 +93,20 @@ struct LockRequest {
 enum class PathAttempt : uint8_t { kFirst, kRepeated };
 
 struct WriteOptions {
-  bool append = false;  // the offset is only where the kernel believes the file to end
+  // The offset is only where the kernel believes the file to end. A handle's O_APPEND does not say
+  // so: fcntl can change it, and pages that were dirtied through mmap come back on any handle.
+  bool append = false;
   // For appends: the kernel may have split the write(2) after these bytes, and may be sending its
   // parts in parallel.
   bool may_continue = false;
   bool may_be_reordered = false;
   bool is_writeback = false;  // of the kernel's dirty pages, so that no program sees an error
+};
+
+// The handles through which a program copies, or 0.
+struct CopyHandles {
+  uint64_t from = 0;
+  uint64_t to = 0;
 };
 
 struct CreateReply {
@@ -140,7 +148,9 @@ class Vfs {
   virtual Task<FsResult<Attr>> GetAttr(Ino ino) = 0;
   // The same for the daemon's own use: the result is not passed on to the kernel.
   virtual Task<FsResult<Attr>> PeekAttr(Ino ino) = 0;
-  virtual Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who) = 0;
+  // `handle` is that of ftruncate(2), or 0.
+  virtual Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who,
+                                       uint64_t handle = 0) = 0;
   virtual Task<FsResult<Bytes>> ReadLink(Ino ino) = 0;
   virtual Task<FsResult<NodeReply>> MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
                                              Credentials who) = 0;
@@ -179,16 +189,14 @@ class Vfs {
   virtual Task<Errno> Flush(Ino ino, uint64_t handle, uint32_t pid = 0) = 0;
   virtual Task<Errno> Release(Ino ino, uint64_t handle) = 0;
   virtual Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) = 0;
-  // Whether the handle has lost a lock or a conflict. Ask before SetAttr and CopyRange, which take
-  // no handle.
-  virtual bool IsStale(uint64_t handle) = 0;
-  // Whether it has lost a lock, so that its writes go nowhere.
+  // Whether the handle has lost a lock, so that its writes go nowhere.
   virtual bool IsFenced(uint64_t handle) = 0;
   virtual Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                                 uint64_t size) = 0;
   virtual Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) = 0;
   virtual Task<FsResult<uint64_t>> CopyRange(Ino from, uint64_t from_offset, Ino to,
-                                             uint64_t to_offset, uint64_t size) = 0;
+                                             uint64_t to_offset, uint64_t size,
+                                             CopyHandles handles = {}) = 0;
 
   // Locks, where others write to the store too; else ENOSYS. Whoever gets one reads what was
   // published before by whoever had it; what he has written is published when he gives it back. A
@@ -230,6 +238,9 @@ class Vfs {
   virtual Task<Errno> WhileStill(std::function<Task<Errno>()> work) = 0;
   // Commits the buffered writes. Fails only if some remain, which Stop() would then lose.
   virtual Task<Errno> WriteBack() = 0;
+  // Returns the files that are being written, and that the other local-first machines and this
+  // machine's history therefore do not show yet.
+  virtual std::vector<InodeRef> HeldFiles() const = 0;
   // Lets the other local-first machines show the files that are still being written.
   virtual Task<Errno> EndHolds() = 0;
   // Somebody has put a name into the directory, or taken it away, not by way of this. Returns when

@@ -60,7 +60,11 @@ Task<FsResult<Attr>> VfsImpl::ReadAttr(Ino ino, bool for_kernel) {
   co_return Errno(ESTALE);
 }
 
-Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentials who) {
+Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentials who,
+                                      uint64_t handle) {
+  if (request.set_size && IsStale(handle)) {
+    co_return Errno(ESTALE);
+  }
   co_await closing_.Await(ino);
   auto ref = Ref(ino);
   if (!ref.ok()) {
@@ -112,6 +116,10 @@ Task<FsResult<Attr>> VfsImpl::SetAttr(Ino ino, SetAttrRequest request, Credentia
     if (auto held = co_await files_->HoldAttributes(*ref, request)) {
       if (request.set_atime || request.atime_now) {
         atimes_.Drop(ino);
+      }
+      if (policy_.commits_to_journal) {  // only a round trip is worth leaving them uncommitted
+        KVFS_CO_RETURN_IF_ERROR(co_await files_->Publish(*ref));
+        KVFS_CO_ASSIGN_OR_RETURN(*held, co_await namespace_.GetAttr(*ref, Freshness::kRecent));
       }
       co_return TellChanged(*held, mark);
     }

@@ -40,6 +40,14 @@ Task<FsResult<CreateReply>> VfsImpl::CreateFile(Ino parent, Bytes name, uint32_t
   co_return Errno(EIO);
 }
 
+// Where all changes have one order, a write that follows a deletion is as on one machine.
+WriterRule VfsImpl::WriterRuleOf(InodeRef ref) const {
+  if (!policy_.commits_to_journal || strong_.Has(ref.home) || open_set_.IsDeletedHere(ref.ino)) {
+    return WriterRule::kPosix;
+  }
+  return units_.MayBeInUse(ref.home) ? WriterRule::kRefuse : WriterRule::kKeepWork;
+}
+
 // Other machines must hear at once of logs, and of the files by which programs exclude each other.
 bool VfsImpl::MayHoldNewFile(InodeRef dir, ByteView name, int flags) const {
   return policy_.announces_writers && (flags & O_ACCMODE) != O_RDONLY && (flags & O_APPEND) == 0 &&
@@ -295,6 +303,11 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
     co_return Errno(EBADF);
   }
   const uint64_t size = data.size();
+  // Only msync reports it, since the kernel would pass an error here on to any other descriptor.
+  const auto is_discarded = [&] { return options.is_writeback && file->is_stale; };
+  if (is_discarded()) {
+    co_return size;
+  }
   if (options.may_be_reordered) {
     co_await AwaitEarlierParts(file.get(), offset);
   }
@@ -310,14 +323,13 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
     }
     file->worked_at = now;
   }
-  const bool append = options.append || (file->flags & O_APPEND) != 0;
   FsResult<uint64_t> end = Errno(ESTALE);
   file->has_written = true;
   closing_.NoteUse(handle);
   ++file->writes;
   if (!file->is_stale) {
     const WriteSource source{file->file, options.may_continue, !strong_.Has(file->ref.home)};
-    end = co_await files_->Write(file->ref, offset, std::move(data), append, source);
+    end = co_await files_->Write(file->ref, offset, std::move(data), options.append, source);
   }
   --file->writes;
   if (end.ok() && file->is_wal && policy_.guards_file_groups) {
@@ -330,7 +342,8 @@ Task<FsResult<uint64_t>> VfsImpl::Write(Ino, uint64_t handle, uint64_t offset, B
       ++failed_writebacks_;
     }
     kernel_.NoteRefusedWrite(file->ref.ino);
-    co_return end.error();
+    // The write itself may have revealed that the lock has expired.
+    co_return is_discarded() ? FsResult<uint64_t>(size) : end.error();
   }
   kernel_.NoteExtended(file->ref.ino, offset + size);
   if (options.append && *end != offset + size) {
@@ -354,6 +367,12 @@ Task<Errno> VfsImpl::WriteBackPages() {
     co_await kernel_.DropPages(ino);
   }
   co_return Errno(failed_writebacks_ == failed_before ? 0 : writeback_error_.load());
+}
+
+std::vector<InodeRef> VfsImpl::HeldFiles() const {
+  std::vector<InodeRef> files = files_->Remembered();
+  std::erase_if(files, [this](InodeRef file) { return !files_->HoldOf(file.ino).has_value(); });
+  return files;
 }
 
 bool VfsImpl::IsBesideHold(const OpenFile& file) const {
@@ -458,7 +477,11 @@ Task<FsResult<uint64_t>> VfsImpl::Seek(Ino, uint64_t handle, uint64_t offset, in
 }
 
 Task<FsResult<uint64_t>> VfsImpl::CopyRange(Ino from, uint64_t from_offset, Ino to,
-                                            uint64_t to_offset, uint64_t size) {
+                                            uint64_t to_offset, uint64_t size,
+                                            CopyHandles handles) {
+  if (IsStale(handles.from) || IsStale(handles.to)) {
+    co_return Errno(ESTALE);
+  }
   auto from_ref = Ref(from);
   if (!from_ref.ok()) {
     co_return from_ref.error();

@@ -70,7 +70,8 @@ class VfsImpl final : public Vfs {
   }
   Task<FsResult<Attr>> GetAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/true); }
   Task<FsResult<Attr>> PeekAttr(Ino ino) override { return ReadAttr(ino, /*for_kernel=*/false); }
-  Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who) override;
+  Task<FsResult<Attr>> SetAttr(Ino ino, SetAttrRequest request, Credentials who,
+                               uint64_t handle) override;
   Task<FsResult<Bytes>> ReadLink(Ino ino) override;
   Task<FsResult<NodeReply>> MakeNode(Ino parent, Bytes name, uint32_t mode, uint64_t rdev,
                                      Credentials who) override;
@@ -96,13 +97,12 @@ class VfsImpl final : public Vfs {
   Task<Errno> Flush(Ino ino, uint64_t handle, uint32_t pid) override;
   Task<Errno> Release(Ino ino, uint64_t handle) override;
   Task<Errno> Fsync(Ino ino, uint64_t handle, bool data_only) override;
-  bool IsStale(uint64_t handle) override;
   bool IsFenced(uint64_t handle) override;
   Task<Errno> Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,
                         uint64_t size) override;
   Task<FsResult<uint64_t>> Seek(Ino ino, uint64_t handle, uint64_t offset, int whence) override;
   Task<FsResult<uint64_t>> CopyRange(Ino from, uint64_t from_offset, Ino to, uint64_t to_offset,
-                                     uint64_t size) override;
+                                     uint64_t size, CopyHandles handles) override;
 
   Task<FsResult<std::optional<FileLock>>> TestLock(Ino ino, LockRequest request) override;
   Task<Errno> SetLock(Ino ino, uint64_t handle, LockRequest request,
@@ -128,6 +128,7 @@ class VfsImpl final : public Vfs {
   void SetEchoSink(EchoSink* sink) override { events_.SetSink(sink); }
   Task<Errno> WhileStill(std::function<Task<Errno>()> work) override;
   Task<Errno> WriteBack() override;
+  std::vector<InodeRef> HeldFiles() const override;
   Task<Errno> EndHolds() override { return files_->EndHolds(); }
   Task<void> ForgetName(Ino directory, Bytes name) override {
     return kernel_.ForgetName(directory, std::move(name));
@@ -182,6 +183,7 @@ class VfsImpl final : public Vfs {
   void ReclaimIfDue(Ino ino);
   // Opens by place; ENOENT if the inode is gone.
   Task<FsResult<OpenReply>> OpenRef(InodeRef ref, OpenIntent intent);
+  WriterRule WriterRuleOf(InodeRef ref) const;
   bool MayHoldNewFile(InodeRef dir, ByteView name, int flags) const;
   Task<FsResult<CreateReply>> TryCreate(InodeRef dir, Bytes name, uint32_t mode, int flags,
                                         Credentials who);
@@ -208,6 +210,8 @@ class VfsImpl final : public Vfs {
   // guard that invalidates the name in the union `dir`; null for any other directory.
   std::shared_ptr<void> GuardUnion(Ino parent, InodeRef dir, const Bytes& name);
 
+  // Whether the handle has lost a lock or a conflict.
+  bool IsStale(uint64_t handle);
   // All that was locked through the handle.
   Task<void> DropLocksOf(InodeRef ref, uint64_t handle);
   env::BackgroundJob::Spec RenewalSpec();

@@ -139,6 +139,10 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
     kernel_.names().Remove({dir->ino, std::move(name)});
     co_return 0;
   }
+  const bool is_lock = units::IsRemovableLock(name) && units_.Concerns(name);
+  if (is_lock) {
+    KVFS_CO_RETURN_IF_ERROR(co_await units_.BeforeWriting(*dir, name));
+  }
   if (client::LocalReplica* const replica = store_.local_replica;
       replica != nullptr && replica->is_any_disk_full()) {
     const auto file = co_await namespace_.Lookup(*dir, name);
@@ -160,6 +164,9 @@ Task<Errno> VfsImpl::Unlink(Ino parent, Bytes name, PathAttempt attempt) {
   if (!removed.ok()) {
     co_return removed.error();
   }
+  if (is_lock) {
+    units_.NoteRemoved({dir->ino, name});
+  }
   kernel_.names().Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;
@@ -177,7 +184,7 @@ Task<Errno> VfsImpl::RemoveDirectory(Ino parent, Bytes name, PathAttempt attempt
   if (!removed.ok()) {
     co_return removed.error();
   }
-  units_.NoteRemovedDirectory({dir->ino, name});
+  units_.NoteRemoved({dir->ino, name});
   kernel_.names().Remove({dir->ino, std::move(name)});
   NoteRemoved(*removed);
   co_return 0;

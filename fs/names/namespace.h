@@ -45,6 +45,7 @@ struct Removed {
   InodeRef ref;
   Attr attr;             // as it is now; nlink is what is left
   bool is_gone = false;  // the record too; else with nlink 0 the inode is an orphan now
+  std::shared_ptr<void> removal;  // from OpenFiles::BeginRemoval(), or null
 };
 
 // Who has files open here: whether an unlinked file may be deleted at once.
@@ -57,6 +58,9 @@ class OpenFiles {
   virtual bool IsOpen(Ino ino) const = 0;
   // Somebody looked the inode up and may yet open it, without its name.
   virtual bool IsKnown(Ino ino) const = 0;
+  // Precedes the commit that removes the last link. While the result lives, the file counts as
+  // deleted by this mount.
+  virtual std::shared_ptr<void> BeginRemoval(Ino ino) = 0;
 };
 
 struct NamespaceOptions {

@@ -186,6 +186,9 @@ Task<FsResult<Removed>> Namespace::DropLink(LoadedInode* file, pb::Link link, bo
   bool is_wanted = options_.policy.has_other_writers;
   if (open_files_ != nullptr) {
     *guard = co_await open_files_->HoldOpens(file->ref.ino);
+    if (options_.policy.commits_to_journal) {
+      removed.removal = open_files_->BeginRemoval(file->ref.ino);
+    }
     is_wanted = is_wanted || open_files_->IsOpen(file->ref.ino) ||
                 (is_replaced && open_files_->IsKnown(file->ref.ino));
   }

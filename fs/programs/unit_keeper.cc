@@ -195,7 +195,8 @@ Task<Errno> UnitKeeper::TakeOverUnlessLocked(InodeRef directory, const units::Ki
   // Taking an absent owner's lock would bring nothing, and cost its program the lock at the merge.
   const client::LocalReplica* const replica = parts_.client->local_replica();
   const bool is_absent = replica->offline_micros() > 0 || replica->IsAbsent(owner);
-  if (lock.has_value() && !(is_absent && kind->keeps_lock_file)) {
+  const bool keeps_program_out = !kind->removes_stale_lock && !(is_absent && kind->keeps_lock_file);
+  if (lock.has_value() && keeps_program_out) {
     const Errno caught_up = kind->keeps_lock_file ? co_await parts_.catch_up(lock->ref) : EAGAIN;
     if (!caught_up.ok()) {
       co_return caught_up == Errno(EAGAIN) ? Errno() : caught_up;
@@ -380,7 +381,7 @@ void UnitKeeper::Forget(const EntryName& entry) {
   }
 }
 
-void UnitKeeper::NoteRemovedDirectory(const EntryName& entry) {
+void UnitKeeper::NoteRemoved(const EntryName& entry) {
   if (has_opened_) {
     const std::lock_guard lock(opened_mutex_);
     std::erase_if(opened_, [&entry](const auto& one) {

@@ -38,8 +38,9 @@ class UnitKeeper {
 
   // Whether BeforeWriting() has anything to do for this name.
   bool Concerns(ByteView name) const { return units::KindOfName(name) != nullptr && is_on(); }
-  // Call it before a program creates, renames or opens such a name for writing. ESTALE: another
-  // directory has taken this one's place, so the path must be looked up again.
+  // Call it before a program creates, renames or opens such a name for writing, or deletes a
+  // removable lock. ESTALE: another directory has taken this one's place, so the path must be
+  // looked up again.
   Task<Errno> BeforeWriting(InodeRef directory, Bytes name);
   // Records a write to a file of `directory` for which units::IsWorkName() holds. Call it before an
   // open file's first write, and for its last one when it is closed.
@@ -55,8 +56,8 @@ class UnitKeeper {
   // Returns that directory if the program still runs, and else forgets it.
   Task<std::optional<NodeInfo>> InUseAt(EntryName entry);
   void Forget(const EntryName& entry);
-  // Call it after a program has removed a directory, which may have been its lock.
-  void NoteRemovedDirectory(const EntryName& entry);
+  // Call it after a program has removed an entry, which may have been a unit or its lock.
+  void NoteRemoved(const EntryName& entry);
   // Whether a program may still run in the directory. Reads nothing.
   bool MayBeInUse(Ino directory) const;
 

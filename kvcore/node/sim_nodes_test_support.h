@@ -176,6 +176,7 @@ class SimNodes {
   const replication::Placement& placement() const { return placement_; }
   size_t nodes() const { return nodes_.size(); }
   ClusterNode* node(size_t number) { return nodes_[number].get(); }
+  std::string DirectoryOf(size_t number) const { return "/disk" + std::to_string(disks_[number]); }
   bool WasWiped(size_t number) const { return disks_[number] > 0; }
   bool AllUp() const {
     return std::all_of(nodes_.begin(), nodes_.end(),
@@ -294,7 +295,7 @@ class SimNodes {
   Task<void> Boot(size_t number) {
     const int life = lives_[number];
     const env::Env env = world_.machine(number).env();
-    const std::string directory = "/disk" + std::to_string(disks_[number]);
+    const std::string directory = DirectoryOf(number);
     const bool has_store = env.files->List(directory).ok();
     ClusterNodeOptions options;
     options.engine.memtable_bytes = 64u << 10;

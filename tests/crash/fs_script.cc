@@ -174,7 +174,8 @@ int FsDriver::WriteTo(const Step& step) {
       error = Value(Run(vfs_->Fsync(*ino, open->handle, false)));
       break;
     default:
-      error = Value(Run(vfs_->Write(*ino, open->handle, step.offset, Fill(step.fill, step.size))));
+      error = Value(Run(vfs_->Write(*ino, open->handle, step.offset, Fill(step.fill, step.size),
+                                    {.append = append})));
       break;
   }
   const int flushed = Value(Run(vfs_->Flush(*ino, open->handle)));

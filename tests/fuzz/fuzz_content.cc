@@ -20,10 +20,11 @@ void FuzzContent(const uint8_t* data, size_t size) {
   const fs::IgnoreList list = fs::ParseIgnoreList(content);
   const fs::IgnorePattern* const match = list.Match("node_modules", /*is_directory=*/false);
   FUZZ_CHECK(match == nullptr || (!match->is_negated && !match->is_for_directories));
-  if (const auto own = fs::OwnList::Parse({{".stignore", Bytes(content)}}); own.ok()) {
+  if (const auto own = fs::OwnList::Parse({{".stignore", Bytes(content)}}); own.error().empty()) {
     // The text that is kept as the last good list means the same.
-    const auto again = fs::OwnList::Parse({{".stignore", own->text()}});
-    FUZZ_CHECK(!again.ok() || (again->Match("/a/b") == nullptr) == (own->Match("/a/b") == nullptr));
+    const auto again = fs::OwnList::Parse({{".stignore", own.text()}});
+    FUZZ_CHECK(!again.error().empty() ||
+               (again.Match("/a/b") == nullptr) == (own.Match("/a/b") == nullptr));
   }
   if (const auto start = fs::sqlite::FrameEndingAt(content, size)) {
     FUZZ_CHECK(*start >= fs::sqlite::kWalHeaderBytes &&

@@ -2,7 +2,7 @@
 add_library(kvfs_sim STATIC history.cc sim_cluster.cc simulation.cc workload.cc registers.cc counters.cc sets.cc available_sets.cc
   node_simulation.cc node_registers.cc trees.cc edits.cc own_files.cc sim_mount.cc
   sim_files.cc repositories.cc thin_members.cc)
-target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_vfs kvfs_node kvfs_env_sim kvfs_tools_common
+target_link_libraries(kvfs_sim PUBLIC kvfs_flags kvfs_fs_stack kvfs_fs_offline kvfs_node kvfs_env_sim kvfs_tools_common
   kvfs_whole_tree)
 set_target_properties(kvfs_sim PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 kvfs_compile_as(kvfs_sim cold)
@@ -10,7 +10,8 @@ kvfs_test(kvfs_sim_check_test LABEL unit SOURCES history_test.cc simulation_test
 file(GLOB local_first_tests CONFIGURE_DEPENDS local_first/*_test.cc)
 # A second unit bounds the compiler's memory.
 file(GLOB second_unit CONFIGURE_DEPENDS local_first/vault*_test.cc local_first/hold*_test.cc
-  local_first/derived_test.cc local_first/new_files_test.cc)
+  local_first/derived_test.cc local_first/new_files_test.cc local_first/open_writers_test.cc
+  local_first/rescue_test.cc)
 set_source_files_properties(${second_unit} PROPERTIES UNITY_GROUP second)
 # With KVFS_LONG=1 one test simulates a year, which takes 7 minutes on an idle machine.
 kvfs_test(kvfs_sim_local_first_test HOT LABEL sim TIMEOUT 1800 SOURCES ${local_first_tests} DEPS kvfs_sim kvfs_testing)

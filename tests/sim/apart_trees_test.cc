@@ -80,7 +80,7 @@ class ApartTrees : public ::testing::TestWithParam<uint64_t> {
   env::sim::SimMessageBus& bus() { return nodes_.world().bus(); }
   int64_t Now() { return nodes_.world().scheduler().NowMicros(); }
   void Sleep(int64_t micros) { nodes_.world().RunFor(micros); }
-  SimFiles Files(size_t machine) { return SimFiles(mounts_[machine].vfs.get()); }
+  SimFiles Files(size_t machine) { return SimFiles(mounts_[machine].vfs); }
 
   // Only these nodes reach each other.
   void Connect(const std::set<env::NodeId>& nodes) {

@@ -32,7 +32,7 @@ class TwoMachines {
       options.inode_block = 1U << 20;
       mounts_.emplace_back(&nodes, machine, options);
       EXPECT_TRUE(nodes.Run(mounts_.back().Ready()));
-      files.emplace_back(mounts_.back().vfs.get());
+      files.emplace_back(mounts_.back().vfs);
       EXPECT_TRUE(nodes.Run(files.back().MakeDirectory("own" + std::to_string(machine))).ok());
     }
     EXPECT_TRUE(nodes.Run(files[kLaptop].MakeDirectory("common")).ok());

@@ -50,7 +50,7 @@ Task<void> Repositories::Setup() {
     [[maybe_unused]] const bool is_ready = co_await mount.Ready();
     assert(is_ready);
   }
-  SimFiles files(mounts_.front().vfs.get());
+  SimFiles files(mounts_.front().vfs);
   bool is_made = (co_await files.MakeDirectory("refs")).ok();
   for (size_t writer = 0; writer < mounts_.size(); ++writer) {
     is_made &= (co_await files.MakeDirectory(RepositoryOf(writer))).ok();
@@ -85,7 +85,7 @@ Task<void> Repositories::Isolate() {
 
 Task<void> Repositories::Commit(size_t writer) {
   Mount& mount = mounts_[writer];
-  SimFiles files(mount.vfs.get());
+  SimFiles files(mount.vfs);
   const auto ref = co_await files.Read(RefOf(writer));
   if (!ref.ok()) {
     co_return;
@@ -128,7 +128,7 @@ Task<std::string> Repositories::Inspect(size_t reader, size_t writer, bool may_b
     return may_be_absent && !read.ok() && read.error() == fs::Errno(ETIMEDOUT);
   };
   Mount& mount = mounts_[reader];
-  SimFiles files(mount.vfs.get());
+  SimFiles files(mount.vfs);
   std::string wrong;
   const auto ref = co_await files.Read(RefOf(writer));
   const int commit = ref.ok() ? CommitOf(*ref) : 0;
@@ -203,7 +203,7 @@ Task<std::string> Repositories::Check() {
     if (!is_ready) {
       co_return "mount " + std::to_string(reader) + " does not start";
     }
-    SimFiles files(mounts_[reader].vfs.get());
+    SimFiles files(mounts_[reader].vfs);
     for (size_t writer = 0; writer < mounts_.size(); ++writer) {
       if (mounts_[writer].has_failed || (parts().syncs && mounts_[writer].has_used_trunk)) {
         continue;

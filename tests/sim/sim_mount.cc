@@ -45,6 +45,30 @@ Task<bool> SimMount::OpenOnNode() {
   co_return opened.ok();
 }
 
+Task<bool> SimMount::StartStack() {
+  const auto warn = [this](const std::string& text) { warnings.push_back(text); };
+  const fs::MountChoices choices{
+      .kind = is_local_first_ ? fs::MountKind::kLocalFirst : fs::MountKind::kQuorum,
+      .sweep_micros = sweep_micros,
+      .warn = warn};
+  fs::MountStack::Parts parts{.client = wrap_client ? wrap_client(client) : client, .env = env};
+  if (is_local_first_) {
+    local_jobs_ = std::make_unique<env::JobBoard>(env.clock, env::JobBoard::Logger());
+    parts.jobs = node_->jobs();
+    parts.member = node_;
+    parts.local_jobs = local_jobs_.get();
+    parts.local_store = {.directory = cluster_->DirectoryOf(number_) + "/local", .log_error = warn};
+    parts.local_store.node.quiet_sync_micros = node::kQuietSyncMicros;
+  }
+  stack_ = std::make_unique<fs::MountStack>(choices, parts);
+  if (!(co_await stack_->OpenLocalStore()).ok()) {
+    co_return false;
+  }
+  vfs = stack_->vfs();
+  const fs::Credentials owner{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
+  co_return (co_await vfs->Start(owner)).ok();
+}
+
 Task<bool> SimMount::Ready() {
   if (vfs != nullptr && (!is_local_first_ || node_ == cluster_->node(number_))) {
     co_return true;
@@ -55,14 +79,7 @@ Task<bool> SimMount::Ready() {
     is_started = co_await OpenOnNode();
   }
   if (is_started) {
-    fs::VfsOptions options;
-    options.is_shared = true;
-    options.orphan_grace_micros = 60'000'000;
-    options.sweep_micros = sweep_micros;
-    options.jobs = node_ != nullptr ? node_->jobs() : nullptr;
-    vfs = fs::Vfs::Create(options, wrap_client ? wrap_client(client) : client, env);
-    const fs::Credentials owner{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
-    is_started = (co_await vfs->Start(owner)).ok();
+    is_started = co_await StartStack();
   }
   if (!is_started) {
     co_await Stop();
@@ -74,7 +91,12 @@ Task<bool> SimMount::Ready() {
 Task<void> SimMount::Stop() {
   if (vfs != nullptr) {
     (void)(co_await vfs->Stop()).ok();
-    vfs.reset();
+    vfs = nullptr;
+  }
+  if (stack_ != nullptr) {
+    (void)(co_await stack_->Close()).ok();  // it fails on a machine that has died
+    stack_.reset();
+    local_jobs_.reset();
   }
   if (local_first_ != nullptr) {
     co_await local_first_->Close();

@@ -5,8 +5,10 @@
 
 #include <functional>
 #include <memory>
+#include <string>
+#include <vector>
 
-#include "fs/mount/vfs.h"
+#include "fs/stack/mount_stack.h"
 #include "kvcore/journal/local_first_client.h"
 #include "tests/sim/node_workload.h"
 
@@ -31,10 +33,13 @@ class SimMount {
   int starts() const { return starts_; }
   // The node of a running local-first mount, also if that has died. Else null.
   node::ClusterNode* node() const { return node_; }
+  // Requires that the mount runs.
+  fs::MountStack& stack() const { return *stack_; }
 
   client::Client* client = nullptr;
   env::Env env;
-  std::unique_ptr<fs::Vfs> vfs;
+  fs::Vfs* vfs = nullptr;  // while it runs
+  std::vector<std::string> warnings;
   journal::LocalFirstOptions local_first_options;
   int64_t sweep_micros = 40'000'000;  // so that sweeps meet with all else
   // If set, the Vfs uses the client that this returns for `client`.
@@ -42,6 +47,7 @@ class SimMount {
 
  private:
   Task<bool> OpenOnNode();
+  Task<bool> StartStack();
 
   node::test::SimNodes* cluster_;
   size_t number_;
@@ -50,6 +56,8 @@ class SimMount {
   node::ClusterNode* node_ = nullptr;
   std::unique_ptr<client::InodeReserve> reserve_;
   std::unique_ptr<journal::LocalFirstClient> local_first_;
+  std::unique_ptr<env::JobBoard> local_jobs_;
+  std::unique_ptr<fs::MountStack> stack_;
 };
 
 }  // namespace kvfs::sim

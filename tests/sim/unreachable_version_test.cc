@@ -222,7 +222,7 @@ TEST_F(UnreachableVersion, LogIsJoinedOnceItsLinesAreReachable) {
   for (const Side side : {kNear, kFar}) {
     const Ino ino = Walk(side, "/file");
     const Open open{ino, nodes_.Run(vfs_[side]->Open(ino, O_WRONLY | O_APPEND))->handle};
-    Write(side, open, lines("s").size(), lines(side == kNear ? "n" : "f"));
+    Write(side, open, lines("s").size(), lines(side == kNear ? "n" : "f"), {.append = true});
     Close(side, open);
   }
   MergeOnly(kRootIno);

@@ -30,7 +30,9 @@ FORBIDDEN = [
                           "kvcore/client/", "kvcore/node/")),
 ]
 # (who, what it may include all the same): moments run inside the node, in the batches of its store.
-PLUGGED_IN = [("fs/history/moments/", "kvcore/model/")]
+# The others read a store below its client.
+PLUGGED_IN = [("fs/history/moments/", "kvcore/model/"), ("fs/stack/", "kvcore/model/"),
+              ("fs/offline/", "kvcore/"), ("fs/rescue/", "kvcore/")]
 # (who, what it must not include, the files that may): local-first machines and quorum replication
 # meet only at journal::Trunk, and in the readers of stores that are not converted yet.
 QUORUM_CODE = ("kvcore/client/cluster_client.h", "kvcore/replication/coordinator/",
@@ -56,7 +58,7 @@ USES_BRANCH_CODE = {
     "kvcore/replication/replica/replica",
     "kvcore/replication/replica/state_transfer",
     "kvcore/replication/service/service",
-    "tools/admin/check/offline_store",
+    "fs/offline/offline_store",
     "tools/mount_daemon/admin/filesystem_admin",
 }
 # The composition roots: the only ones that choose between the real world and the simulated one.

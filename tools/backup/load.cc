@@ -13,7 +13,7 @@
 #include <set>
 
 #include "kvcore/env/posix/unique_fd.h"
-#include "tools/backup/entry_files.h"
+#include "tools/backup/posix_sink.h"
 #include "tools/backup/frames.h"
 #include "tools/common/os/paths.h"
 
@@ -74,10 +74,14 @@ class Loader {
     if (levels_.empty()) {
       return Status::Corruption("the backup " + request_.name + " is empty");
     }
+    // The marker goes only once all is on the disk, and the user may delete the backup next.
+    const UniqueFd top(dup(levels_.back().fd.get()));
+    KVFS_RETURN_IF_ERROR(Checked(posix_sink::Sync(top.get()), "write", ""));
     if (unlink(marker_.c_str()) != 0) {
       return ErrnoStatus("cannot remove " + marker_, errno);
     }
     KVFS_RETURN_IF_ERROR(LeaveDirectory());
+    KVFS_RETURN_IF_ERROR(Checked(posix_sink::Sync(top.get()), "write", ""));
     return counts_;
   }
 
@@ -140,6 +144,19 @@ class Loader {
   }
 
   std::string Shown(const std::string& path) const { return request_.directory + path; }
+  Status Checked(int error, const std::string& verb, const std::string& path) const {
+    return error == 0 ? Status::Ok() : ErrnoStatus("cannot " + verb + " " + Shown(path), error);
+  }
+  Status SetAttributes(int directory, const std::string& name, const backup::Entry& entry,
+                       const std::string& path) const {
+    posix_sink::Refusals refusals;
+    int error = posix_sink::SetRights(directory, name, entry, posix_sink::Xattrs::kExact, &refusals);
+    if (error == 0 && refusals.ToStatus(Shown(path)).ok()) {  // else it must not pass for complete
+      error = posix_sink::SetTimes(directory, name, entry, &refusals);
+    }
+    KVFS_RETURN_IF_ERROR(Checked(error, "set the attributes of", path));
+    return refusals.ToStatus(Shown(path));
+  }
   std::string Reached(const std::string& name) const {
     return "/proc/self/fd/" + std::to_string(levels_.back().fd.get()) + "/" + name;
   }
@@ -207,7 +224,7 @@ class Loader {
     const bool is_same = S_ISLNK(entry.mode())
                              ? std::filesystem::read_symlink(Reached(name), error) == entry.target()
                              : there.st_rdev == entry.rdev();
-    return is_same ? SetEntryAttributes(directory, name, entry, Shown(path)) : LeaveAlone(path);
+    return is_same ? SetAttributes(directory, name, entry, path) : LeaveAlone(path);
   }
 
   Status LeaveAlone(const std::string& path) {
@@ -357,19 +374,16 @@ class Loader {
   Status LeaveDirectory() {
     const Level level = std::move(levels_.back());
     levels_.pop_back();
-    return SetEntryAttributes(level.fd.get(), ".", level.entry, Shown(level.path));
+    return SetAttributes(level.fd.get(), ".", level.entry, level.path);
   }
 
   Status Make(const backup::Entry& entry, int directory, const std::string& path) {
     const auto create = [&](const std::string& name) -> Status {
-      backup::Entry named = entry;
-      named.set_name(name);
-      KVFS_ASSIGN_OR_RETURN(file_, CreateEntry(directory, named, Shown(path)));
-      return Status::Ok();
+      return Checked(posix_sink::Create(directory, name, entry, &file_), "create", path);
     };
     KVFS_RETURN_IF_ERROR(CreateName(entry, directory, path, create));
     if (!S_ISREG(entry.mode())) {
-      return SetEntryAttributes(directory, entry.name(), entry, Shown(path));
+      return SetAttributes(directory, entry.name(), entry, path);
     }
     file_entry_ = entry;
     file_path_ = path;
@@ -378,7 +392,7 @@ class Loader {
   }
 
   Status WriteAt(uint64_t offset, ByteView bytes) {
-    return WriteFully(file_.get(), offset, bytes, Shown(file_path_));
+    return Checked(posix_sink::Write(file_.get(), offset, bytes), "write", file_path_);
   }
 
   Status WriteChunks(const backup::Content& content) {
@@ -416,13 +430,10 @@ class Loader {
     if (file_.get() < 0) {
       return Status::Ok();
     }
-    if (ftruncate(file_.get(), static_cast<off_t>(file_entry_.size())) != 0) {
-      return ErrnoStatus("cannot write " + Shown(file_path_), errno);
-    }
     // Closed first: what close publishes has times of its own.
-    file_ = UniqueFd();
-    return SetEntryAttributes(levels_.back().fd.get(), file_entry_.name(), file_entry_,
-                              Shown(file_path_));
+    const int closed = posix_sink::Close(std::exchange(file_, UniqueFd()), file_entry_.size());
+    KVFS_RETURN_IF_ERROR(Checked(closed, "write", file_path_));
+    return SetAttributes(levels_.back().fd.get(), file_entry_.name(), file_entry_, file_path_);
   }
 
   const LoadRequest& request_;

@@ -17,7 +17,8 @@ using Entries = std::vector<fs::IgnoreRules::Entry>;
 
 bool HasEntry(const std::string& path) {
   DirectoryEntry entry{.directory = AT_FDCWD, .name = path};
-  return Stat(&entry) != ENOENT;
+  const int error = Stat(&entry);
+  return error != ENOENT && error != ENOTDIR;
 }
 
 // The mount follows no symbolic link to a list, so neither does this. The errors follow its name.
@@ -36,13 +37,25 @@ Result<Bytes> ReadListFile(const std::string& folder, const std::string& name) {
   return ReadWholeFile(file.name);
 }
 
+// Returns the text of a .kvfsignore that has no error.
+Result<Bytes> ReadSharedList(const std::string& folder, const std::string& name) {
+  const Result<Bytes> text = ReadListFile(folder, name);
+  if (!text.ok()) {
+    return Status::InvalidArgument(name + " " + text.status().message());
+  }
+  if (const fs::IgnoreList list = fs::ParseIgnoreList(*text); !list.errors.empty()) {
+    return Status::InvalidArgument(name + ": " + list.errors.front());
+  }
+  return text;
+}
+
 class Surveyor {
  public:
   Surveyor(const std::string& folder, const fs::IgnoreRules& rules)
       : folder_(folder), rules_(rules) {}
 
   HomeSurvey Run() {
-    VisitShared("");
+    VisitShared("", rules_);
     return std::move(survey_);
   }
 
@@ -72,7 +85,7 @@ class Surveyor {
   const std::string* MatchAny(const std::string& path, const Entries& entries) const {
     for (const fs::IgnoreRules::Entry& entry : entries) {
       const std::string below = path + "/" + entry.name;
-      const std::string* line = rules_.own.Match(below);
+      const std::string* line = rules_.own->Match(below);
       if (line == nullptr && S_ISDIR(entry.mode)) {
         line = MatchAny(below, List(below));
       }
@@ -145,13 +158,27 @@ class Surveyor {
     return groups;
   }
 
+  fs::IgnoreRules WithListIn(const std::string& path, const fs::IgnoreRules& outer) {
+    const Result<Bytes> text =
+        ReadSharedList(folder_, path.substr(1) + "/" + Bytes(fs::kIgnoreFileName));
+    if (!text.ok()) {
+      survey_.inner_error = survey_.inner_error.ok() ? text.status() : survey_.inner_error;
+      return outer;
+    }
+    survey_.inner_text += path + '\0' + *text + '\0';
+    return outer.WithList(path, fs::ParseIgnoreList(*text));
+  }
+
   // NOLINTNEXTLINE(misc-no-recursion): the length of a path limits the depth
-  void VisitShared(const std::string& path) {
+  void VisitShared(const std::string& path, const fs::IgnoreRules& outer) {
     const Entries entries = List(path);
-    const fs::IgnoreRules::Choice choice = rules_.Choose(path, entries);
+    const bool has_list = !path.empty() && std::ranges::contains(entries, fs::kIgnoreFileName,
+                                                                 &fs::IgnoreRules::Entry::name);
+    const fs::IgnoreRules rules = has_list ? WithListIn(path, outer) : outer;
+    const fs::IgnoreRules::Choice choice = rules.Choose(path, entries);
     Entries of_group = entries;
     std::erase_if(of_group, [&](const auto& entry) { return !choice.IsMember(path, entry.name); });
-    const std::string* const split_by = rules_.own.is_empty() ? nullptr : MatchAny(path, of_group);
+    const std::string* const split_by = rules_.own->is_empty() ? nullptr : MatchAny(path, of_group);
     if (choice.keeps_group || split_by != nullptr) {
       KeepGroup(path, entries, split_by);
       return;
@@ -165,7 +192,7 @@ class Surveyor {
       size_t matched = 0;
       for (const size_t index : indexes) {
         members.push_back(entries[index]);
-        if (const std::string* match = rules_.own.Match(path + "/" + entries[index].name)) {
+        if (const std::string* match = rules_.own->Match(path + "/" + entries[index].name)) {
           line = match;
           ++matched;
         }
@@ -177,7 +204,7 @@ class Surveyor {
           (line != nullptr && !IsReadable(below, mode))) {
         Keep(path, members, is_split ? line : nullptr);
       } else if (S_ISDIR(mode)) {
-        VisitShared(below);
+        VisitShared(below, rules);
       }
     }
   }
@@ -189,26 +216,25 @@ class Surveyor {
 
 }  // namespace
 
-Result<FolderLists> ReadFolderLists(const std::string& folder) {
+Result<FolderLists> ReadFolderLists(const std::string& folder, bool is_root) {
   FolderLists lists;
   if (const std::string name(fs::kIgnoreFileName); HasEntry(folder + "/" + name)) {
-    const Result<Bytes> text = ReadListFile(folder, name);
-    if (!text.ok()) {
-      return Status::InvalidArgument(name + " " + text.status().message());
-    }
-    lists.shared_text = *text;
-    lists.rules.shared = fs::ParseIgnoreList(*text);
-    if (!lists.rules.shared.errors.empty()) {
-      return Status::InvalidArgument(name + ": " + lists.rules.shared.errors.front());
-    }
+    KVFS_ASSIGN_OR_RETURN(lists.shared_text, ReadSharedList(folder, name));
+    lists.rules = lists.rules.WithList("", fs::ParseIgnoreList(lists.shared_text));
   }
-  if (std::string name(fs::kOwnListName); HasEntry(folder + "/" + name)) {
+  if (std::string name(fs::kOwnListName); is_root && HasEntry(folder + "/" + name)) {
     fs::ListFiles files;
     for (; !name.empty(); name = fs::OwnList::NextFile(files)) {
       files.emplace(name, ReadListFile(folder, name));
     }
-    KVFS_ASSIGN_OR_RETURN(lists.rules.own, fs::OwnList::Parse(files));
+    lists.rules.own = std::make_shared<fs::MachineList>(fs::OwnList::Parse(files));
+    if (const std::string& error = lists.rules.own->present.error(); !error.empty()) {
+      return Status::InvalidArgument(error);
+    }
   }
+  HomeSurvey survey = SurveyHome(folder, lists.rules);
+  KVFS_RETURN_IF_ERROR(survey.inner_error);
+  lists.inner_text = std::move(survey.inner_text);
   return lists;
 }
 

@@ -84,16 +84,14 @@ std::string LocalConflictName(const stdfs::path& holder) {
   }
 }
 
-// The lists of a folder hold for the root of the mount, so only there they are the source's too.
+// The mount would obey a list only once it has been copied, which may be after its files.
 Status ObeyListsOfSource(const std::string& data, ImportJob* job) {
-  if (job->destination != MountPointOf(job->destination)) {
-    return Status::Ok();
-  }
   const Result<bool> is_local_first = IsLocalFirst(data);  // only the mount's owner may ask
   if (is_local_first.ok() && !*is_local_first) {
     return Status::Ok();
   }
-  KVFS_ASSIGN_OR_RETURN(const FolderLists lists, ReadFolderLists(job->source));
+  const bool is_root = job->destination == MountPointOf(job->destination);
+  KVFS_ASSIGN_OR_RETURN(const FolderLists lists, ReadFolderLists(job->source, is_root));
   if (!lists.is_empty()) {
     for (const HomeSurvey::Item& item : SurveyHome(job->source, lists.rules).items) {
       job->home.insert(item.paths.begin(), item.paths.end());

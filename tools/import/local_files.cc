@@ -7,8 +7,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <map>
 #include <string_view>
 
 namespace kvfs::tools {
@@ -58,35 +56,6 @@ int ReadBlock(int fd, off_t offset, off_t size, std::string* block) {
   return 0;
 }
 
-int WriteBlock(int fd, off_t offset, std::string_view block) {
-  while (!block.empty()) {
-    const ssize_t written = pwrite(fd, block.data(), block.size(), offset);
-    if (written < 0) {
-      return errno;
-    }
-    block.remove_prefix(written);
-    offset += written;
-  }
-  return 0;
-}
-
-// kvfs knows holes only as large as its chunks, so the smaller ones are found by their zeros.
-int WriteSparsely(int fd, off_t offset, std::string_view block) {
-  static constexpr std::array<char, 4096> kZeroPage{};
-  const auto is_zero = [block](size_t at) {
-    return block.substr(at).starts_with(std::string_view(kZeroPage.data(), kZeroPage.size()));
-  };
-  int error = 0;
-  for (size_t start = 0, end = 0; error == 0 && start < block.size();
-       start = end + kZeroPage.size()) {
-    for (end = start; end < block.size() && !is_zero(end);) {
-      end += kZeroPage.size();
-    }
-    error = WriteBlock(fd, offset + static_cast<off_t>(start), block.substr(start, end - start));
-  }
-  return error;
-}
-
 int CompareBytes(const DirectoryEntry& a, const DirectoryEntry& b, const ByteCounter& counter,
                  bool* is_equal) {
   const UniqueFd left = OpenQuietly(a.directory, a.name, 0);
@@ -115,69 +84,42 @@ int CompareBytes(const DirectoryEntry& a, const DirectoryEntry& b, const ByteCou
   return 0;
 }
 
-int CopyBytes(const DirectoryEntry& source, int directory, const std::string& name,
+int CopyBytes(const DirectoryEntry& source, const UniqueFd& in, UniqueFd out,
               const ByteCounter& counter) {
-  const UniqueFd in = OpenQuietly(source.directory, source.name, 0);
-  if (in.get() < 0) {
-    return errno;
-  }
-  const UniqueFd out(
-      openat(directory, name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
-  if (out.get() < 0) {
-    return errno;
-  }
   const off_t size = source.attr.st_size;
   std::string block;
   off_t end = 0;
   for (off_t offset = 0; (offset = NextData(in.get(), end, size)) < size;) {
     int error = ReadBlock(in.get(), offset, size, &block);
-    error = error != 0 ? error : WriteSparsely(out.get(), offset, block);
+    error = error != 0 ? error : posix_sink::Write(out.get(), offset, block);
     if (error != 0 || !counter(block.size())) {
       return error != 0 ? error : EINTR;
     }
     end = offset + static_cast<off_t>(block.size());
   }
   struct stat now{};
-  if (fstat(out.get(), &now) != 0 || (now.st_size < size && ftruncate(out.get(), size) != 0) ||
-      fstat(in.get(), &now) != 0) {
+  if (fstat(in.get(), &now) != 0) {
     return errno;
   }
   if (now.st_size != size || now.st_mtim.tv_sec != source.attr.st_mtim.tv_sec ||
       now.st_mtim.tv_nsec != source.attr.st_mtim.tv_nsec) {
     return kSourceChanged;
   }
-  // The mount commits the data at each close, and reports a failure there.
-  return ErrorUnless(close(dup(out.get())) == 0);
+  return posix_sink::Close(std::move(out), size);
 }
 
-using XattrValues = std::map<std::string, std::string>;
-
-// Leaves out those that kvfs computes.
-int ReadXattrs(const DirectoryEntry& entry, XattrValues* values, bool* is_incomplete) {
-  const std::string path = PathOf(entry);
-  ssize_t size = llistxattr(path.c_str(), nullptr, 0);
-  if (size <= 0) {
-    return size == 0 || errno == ENOTSUP ? 0 : errno;
-  }
-  std::string names(XATTR_LIST_MAX, '\0');
-  std::string value(XATTR_SIZE_MAX, '\0');
-  size = llistxattr(path.c_str(), names.data(), names.size());
-  for (ssize_t at = 0; at < size;) {
-    const std::string name = names.c_str() + at;
-    at += static_cast<ssize_t>(name.size()) + 1;
-    if (name.starts_with("user.kvfs.")) {
-      continue;
-    }
-    if (const ssize_t length = lgetxattr(path.c_str(), name.c_str(), value.data(), value.size());
-        length >= 0) {
-      values->emplace(name, value.substr(0, length));
-    } else if (errno == EPERM || errno == EACCES || errno == ENOTSUP) {
-      *is_incomplete = true;
-    } else if (errno != ENODATA) {
-      return errno;
-    }
-  }
-  return ErrorUnless(size >= 0);
+// Leaves out the target of a symbolic link, and the extended attributes.
+backup::Entry EntryOfStat(const struct stat& attr) {
+  backup::Entry entry;
+  entry.set_mode(attr.st_mode);
+  entry.set_uid(attr.st_uid);
+  entry.set_gid(attr.st_gid);
+  entry.set_rdev(attr.st_rdev);
+  entry.mutable_atime()->set_seconds(attr.st_atim.tv_sec);
+  entry.mutable_atime()->set_nanos(attr.st_atim.tv_nsec);
+  entry.mutable_mtime()->set_seconds(attr.st_mtim.tv_sec);
+  entry.mutable_mtime()->set_nanos(attr.st_mtim.tv_nsec);
+  return entry;
 }
 
 // The mode is set early where that is safe. Another machine may import the same tree, and a merged
@@ -256,21 +198,21 @@ int Compare(const DirectoryEntry& a, const DirectoryEntry& b, const ByteCounter&
 
 int CopyContent(const DirectoryEntry& source, int directory, const std::string& name,
                 const ByteCounter& counter) {
-  switch (const mode_t type = source.attr.st_mode & S_IFMT) {
-    case S_IFREG:
-      return CopyBytes(source, directory, name, counter);
-    case S_IFDIR:
-      return MakeDirectory(source, directory, name);
-    case S_IFLNK: {
-      std::string target;
-      const int error = ReadLink(source, &target);
-      return error != 0 ? error
-                        : ErrorUnless(symlinkat(target.c_str(), directory, name.c_str()) == 0);
-    }
-    default:
-      return ErrorUnless(
-          mknodat(directory, name.c_str(), type | S_IRUSR | S_IWUSR, source.attr.st_rdev) == 0);
+  if (S_ISDIR(source.attr.st_mode)) {
+    return MakeDirectory(source, directory, name);
   }
+  backup::Entry entry = EntryOfStat(source.attr);
+  UniqueFd in;
+  int error = 0;
+  if (S_ISREG(entry.mode())) {
+    in = OpenQuietly(source.directory, source.name, 0);
+    error = ErrorUnless(in.valid());
+  } else if (S_ISLNK(entry.mode())) {
+    error = ReadLink(source, entry.mutable_target());
+  }
+  UniqueFd out;
+  error = error != 0 ? error : posix_sink::Create(directory, name, entry, &out);
+  return error == 0 && out.valid() ? CopyBytes(source, in, std::move(out), counter) : error;
 }
 
 std::string AccessAclOf(const DirectoryEntry& entry) {
@@ -285,67 +227,33 @@ std::string AccessAclOf(const DirectoryEntry& entry) {
 
 int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, Xattrs how,
                bool* is_incomplete) {
-  const std::string to = PathOf(target);
-  XattrValues wanted;
-  XattrValues present;
-  int error = ReadXattrs(source, &wanted, is_incomplete);
-  if (error == 0 && (how == Xattrs::kExact || !wanted.empty())) {
-    error = ReadXattrs(target, &present, is_incomplete);
+  backup::Entry entry;
+  posix_sink::Refusals refusals;
+  int error = posix_sink::ReadXattrs(source.directory, source.name, &entry, &refusals);
+  if (error == 0) {
+    error = posix_sink::SetXattrs(target.directory, target.name, entry, how, &refusals);
   }
-  const auto note = [&](int result) {
-    if (result != 0 && (errno == EPERM || errno == EACCES || errno == ENOTSUP)) {
-      *is_incomplete = true;
-    } else if (result != 0 && errno != ENODATA && error == 0) {
-      error = errno;
-    }
-  };
-  for (const auto& [name, value] : present) {
-    // The system gives a new file its security label.
-    if (error == 0 && how == Xattrs::kExact && !wanted.contains(name) &&
-        !name.starts_with("security.")) {
-      note(lremovexattr(to.c_str(), name.c_str()));
-    }
-  }
-  for (const auto& [name, value] : wanted) {
-    const auto there = present.find(name);
-    const bool is_due = how == Xattrs::kAdded ? there == present.end() && name != kAccessAclName
-                                              : there == present.end() || there->second != value;
-    if (error == 0 && is_due) {
-      note(lsetxattr(to.c_str(), name.c_str(), value.data(), value.size(), 0));
-    }
-  }
+  *is_incomplete = *is_incomplete || refusals.any();
   return error;
 }
 
 int CopyAttributes(const DirectoryEntry& source, DirectoryEntry target, Xattrs how,
                    bool* is_incomplete) {
-  if (const int error = Stat(&target); error != 0) {
-    return error;
+  backup::Entry entry = EntryOfStat(source.attr);
+  posix_sink::Refusals refusals;
+  int error = Stat(&target);
+  if (error == 0) {
+    error = posix_sink::ReadXattrs(source.directory, source.name, &entry, &refusals);
   }
-  const struct stat& wanted = source.attr;
-  const char* const name = target.name.c_str();
-  const auto tolerate = [is_incomplete](int result) {
-    *is_incomplete = *is_incomplete || (result != 0 && errno == EPERM);
-    return result == 0 || errno == EPERM ? 0 : errno;
-  };
-  mode_t mode = wanted.st_mode & ALLPERMS;
-  // The owner first: changing it clears capabilities and the setuid bit.
-  if ((wanted.st_uid != target.attr.st_uid || wanted.st_gid != target.attr.st_gid) &&
-      fchownat(target.directory, name, wanted.st_uid, wanted.st_gid, AT_SYMLINK_NOFOLLOW) != 0) {
-    if (const int error = tolerate(-1); error != 0) {
-      return error;
-    }
-    mode &= S_ISDIR(wanted.st_mode) ? ALLPERMS : ~(S_ISUID | S_ISGID);
+  if (error == 0) {
+    error = posix_sink::SetRights(target.directory, target.name, entry, how, &refusals);
   }
-  int error = CopyXattrs(source, target, how, is_incomplete);
-  if (error == 0 && !S_ISLNK(wanted.st_mode) && mode != (target.attr.st_mode & ALLPERMS)) {
-    error = tolerate(fchmodat(target.directory, name, mode, AT_SYMLINK_NOFOLLOW));
+  // Setting what it has already would be a change that the other machines have to fetch.
+  if (error == 0 && (source.attr.st_mtim.tv_sec != target.attr.st_mtim.tv_sec ||
+                     source.attr.st_mtim.tv_nsec != target.attr.st_mtim.tv_nsec)) {
+    error = posix_sink::SetTimes(target.directory, target.name, entry, &refusals);
   }
-  if (error == 0 && (wanted.st_mtim.tv_sec != target.attr.st_mtim.tv_sec ||
-                     wanted.st_mtim.tv_nsec != target.attr.st_mtim.tv_nsec)) {
-    const std::array times{wanted.st_atim, wanted.st_mtim};
-    error = tolerate(utimensat(target.directory, name, times.data(), AT_SYMLINK_NOFOLLOW));
-  }
+  *is_incomplete = *is_incomplete || refusals.any();
   return error;
 }
 

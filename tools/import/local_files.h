@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kvcore/env/posix/unique_fd.h"
+#include "tools/backup/posix_sink.h"
 
 namespace kvfs::tools {
 
@@ -45,10 +46,7 @@ int CopyContent(const DirectoryEntry& source, int directory, const std::string& 
 // Returns the value of the attribute that holds the access ACL, or "" if there is none.
 std::string AccessAclOf(const DirectoryEntry& entry);
 
-enum class Xattrs : uint8_t {
-  kExact,  // also takes away others, such as an inherited ACL
-  kAdded,  // to an entry that others have made: those that it lacks, except the access ACL
-};
+using posix_sink::Xattrs;
 // Gives `target` the extended attributes of `source`. Sets `is_incomplete` if the caller's
 // privileges do not allow all.
 int CopyXattrs(const DirectoryEntry& source, const DirectoryEntry& target, Xattrs how,

@@ -75,7 +75,7 @@ class Adoption {
       KVFS_RETURN_IF_ERROR(ReplaceFile(Verified(), left_out_, 0600));
       KVFS_RETURN_IF_ERROR(MoveFolder(folder_, aside_));
     }
-    KVFS_ASSIGN_OR_RETURN(left_out_, ReadWholeFile(Verified()));
+    KVFS_ASSIGN_OR_RETURN(left_out_, ReadWholeFile(Verified(), SIZE_MAX));
     if (const Status mounted = MountInPlace(); !mounted.ok()) {
       return Status::IoError(mounted.message() + "\nYour files are in " + aside_ +
                              " and in kvfs. Fix the cause, and run the command again.");
@@ -96,7 +96,8 @@ class Adoption {
   // This one has a hash of the ignore list with which the copying has begun.
   std::string ListInUse() const { return staging_.data_directory + "/adopt.list"; }
   std::string HashOfList() const {
-    return ToHex(AsBytes(Sha256(lists_.shared_text + '\0' + lists_.rules.own.text())));
+    return ToHex(AsBytes(
+        Sha256(lists_.shared_text + '\0' + lists_.rules.own->present.text() + lists_.inner_text)));
   }
   bool HasStore() const { return HoldsStore(staging_.data_directory); }
   bool HasSettings() const { return PathExists(staging_.data_directory + "/mount.conf"); }

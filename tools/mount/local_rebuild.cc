@@ -4,14 +4,15 @@
 
 #include <cstdio>
 
+#include "fs/rescue/local_rescue.h"
 #include "kvcore/base/plural.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/env/posix/posix_env.h"
+#include "tools/admin/check/offline_access.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/paths.h"
 #include "tools/mount/folder/folder_swap.h"
-#include "tools/mount/folder/local_rescue.h"
 
 namespace kvfs::tools {
 namespace {
@@ -28,7 +29,7 @@ Status ExchangeStores(const std::string& fresh, const std::string& local,
   return SyncParent(local);
 }
 
-std::vector<std::string> DescribeRescue(const LocalRescue& rescue, const std::string& aside) {
+std::vector<std::string> DescribeRescue(const fs::LocalRescue& rescue, const std::string& aside) {
   std::vector<std::string> lines{"kept " + Plural(rescue.files, "machine-local file")};
   if (rescue.has_lost_changes) {
     lines.emplace_back("a part of the store's log is unreadable, and the changes in it are lost");
@@ -40,11 +41,12 @@ std::vector<std::string> DescribeRescue(const LocalRescue& rescue, const std::st
     lines.push_back("may lack a change: " + Printable(path.substr(1)));
   }
   if (rescue.displaced > 0) {
-    lines.push_back("the machine-local directory " + std::string(kRescuedName) + " has " +
+    lines.push_back("the machine-local directory " + std::string(fs::kRescuedName) + " has " +
                     Plural(rescue.displaced, "entry", "entries") + " whose place is lost");
   }
-  lines.push_back("other files may be missing or in an earlier state; keep " + aside +
-                  " until you have checked them");
+  const std::string warning =
+      rescue.has_lost_keys ? "other files may be missing or in an earlier state; " : "";
+  lines.push_back(warning + "keep " + aside + " until you have checked your files");
   return lines;
 }
 
@@ -64,10 +66,12 @@ Result<std::vector<std::string>> ReplaceLocalStore(const std::string& data_direc
   const std::string local = LocalStoreIn(data_directory);
   const std::string work = local + ".rebuilding";
   const std::string aside = UnusedPath(local + ".damaged");
-  const LocalRescuePlaces places{.from = local, .scratch = work + "/readable", .to = work + "/new"};
+  const fs::LocalRescuePlaces places{
+      .from = local, .scratch = work + "/readable", .to = work + "/new"};
   KVFS_RETURN_IF_ERROR(RemoveTree(work));  // of a run that was killed
   KVFS_RETURN_IF_ERROR(MakeDirectories(work));
-  const Result<LocalRescue> rescue = RescueLocalFiles(options, posix.env(), places, owner);
+  const Result<fs::LocalRescue> rescue =
+      fs::RescueLocalFiles(options, posix.env(), BlockingWaiter(), places, owner);
   const Status replaced = rescue.ok() ? ExchangeStores(places.to, local, aside) : rescue.status();
   const Status removed = RemoveTree(work);
   if (replaced.code() == Code::kCorruption) {

@@ -1,10 +1,12 @@
 #include "tools/mount/rebuild_command.h"
 
+#include "fs/rescue/store_rescue.h"
 #include "kvcore/base/plural.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/journal/state/shared.h"
 #include "kvcore/node/node.h"
+#include "tools/admin/check/offline_access.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/cluster/told.h"
@@ -16,7 +18,6 @@
 #include "tools/common/os/process.h"
 #include "tools/kvfsd/damaged_store.h"
 #include "tools/mount/folder/folder_swap.h"
-#include "tools/mount/folder/store_rescue.h"
 #include "tools/mount/former_store.h"
 #include "tools/mount/join_command.h"
 #include "tools/mount/local_rebuild.h"
@@ -90,7 +91,7 @@ Status RebuildLocal(const MountPlaces& places, const MountOptions& options) {
   return Status::Ok();
 }
 
-void PrintLoss(const UnsentLoss& loss) {
+void PrintLoss(const fs::UnsentLoss& loss) {
   constexpr int64_t kMicrosPerMilli = 1000;
   const std::string when =
       loss.after_millis == 0
@@ -225,9 +226,10 @@ class Rebuilding {
     node::NodeOptions store;
     store.holder = "kvfs rebuild";
     store.encryption_key = options_.encryption_key;
-    KVFS_ASSIGN_OR_RETURN(const UnsentLoss loss,
-                          RescueStore(node::EngineOptions(store), env_.env(), data(), Partial(),
-                                      std::bind_front(&Rebuilding::OtherHas, this)));
+    KVFS_ASSIGN_OR_RETURN(
+        const fs::UnsentLoss loss,
+        fs::RescueStore(node::EngineOptions(store), env_.env(), BlockingWaiter(), data(), Partial(),
+                        std::bind_front(&Rebuilding::OtherHas, this)));
     // A sealed key opens only beside the store that it was sealed with.
     const std::string key_file = Partial() + "/" + kMachineKeyName;
     KVFS_RETURN_IF_ERROR(WriteKeyFile(key_file, *security_.keys));

@@ -1,3 +1,3 @@
 kvfs_module(kvfs_tools_mount_daemon COLD
   FOLDERS options admin
-  DEPS kvfs_tools_common kvfs_tools_cluster kvfs_tools_admin kvfs_tools_observe kvfs_tools_kvfsd kvfs_fs_fuse kvfs_node kvfs_transport kvfs_ops kvfs_env_posix)
+  DEPS kvfs_tools_common kvfs_tools_cluster kvfs_tools_admin kvfs_tools_observe kvfs_tools_kvfsd kvfs_fs_fuse kvfs_fs_stack kvfs_node kvfs_transport kvfs_ops kvfs_env_posix)

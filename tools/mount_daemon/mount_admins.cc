@@ -58,7 +58,8 @@ void MountAdmins::RegisterFiles(ops::AdminService* admin) {
   filesystem_admin_->RegisterWith(admin);
   admin->Register(ops::AdminCommand::kLargestFiles,
                   &largest_files_admin_.emplace(parts_.client, parts_.vfs));
-  copy_admin_.emplace(parts_.client, parts_.env, parts_.vfs, ToVfsOptions(*parts_.options),
+  copy_admin_.emplace(parts_.client, parts_.env, parts_.vfs,
+                      fs::VfsOptionsFor(ToMountChoices(*parts_.places, *parts_.options)),
                       parts_.places->data_directory);
   RemoveUnfinishedClones();
   copy_admin_->RegisterWith(admin);

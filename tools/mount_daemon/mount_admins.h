@@ -41,7 +41,7 @@ class MountAdmins {
     node::Node* standalone = nullptr;  // null in a cluster
     NodeService* member = nullptr;     // null unless this machine is a node of the cluster
     // These two are null unless the mount is local-first.
-    LocalNode* local_node = nullptr;
+    fs::LocalNode* local_node = nullptr;
     fs::LocalPaths* local_paths = nullptr;
   };
 

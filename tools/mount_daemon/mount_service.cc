@@ -20,8 +20,7 @@
 
 #include "fs/fuse/fuse_mount.h"
 #include "fs/tree/filesystem_rules.h"
-#include "fs/mount/vfs.h"
-#include "fs/local/split_vfs.h"
+#include "fs/stack/mount_stack.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/cluster_node.h"
@@ -41,9 +40,6 @@
 #include "tools/common/server/admin_server.h"
 #include "tools/kvfsd/machine_watch.h"
 #include "tools/mount_daemon/allocator.h"
-#include "tools/mount_daemon/content_repair.h"
-#include "tools/mount_daemon/damage_client.h"
-#include "tools/mount_daemon/local_node.h"
 #include "tools/mount_daemon/mount_admins.h"
 #include "tools/mount_daemon/mount_observation.h"
 #include "tools/mount_daemon/outage_probe.h"
@@ -277,8 +273,8 @@ class MountServiceImpl final : public MountService {
     }
     std::vector<engine::Db*> stores{node_ != nullptr ? node_->db()
                                                      : own_node_->cluster_node()->db()};
-    if (local_node_.has_value() && local_node_->db() != nullptr) {
-      stores.push_back(local_node_->db());
+    if (const fs::LocalNode* local = stack_->local_node(); local != nullptr && local->db() != nullptr) {
+      stores.push_back(local->db());
     }
     uint64_t work = vfs_->GetStats().operations;
     for (const engine::Db* const store : stores) {
@@ -307,43 +303,18 @@ class MountServiceImpl final : public MountService {
     return own_node_ != nullptr ? own_node_->cluster_node()->jobs() : &own_jobs_;
   }
 
-  Status CreateSplitVfs(const fs::VfsOptions& shared) {
-    LocalNode* const node =
-        &local_node_.emplace(ToNodeOptions(places_, options_), env_.env(),
-                             places_, &own_jobs_, jobs());
-    KVFS_RETURN_IF_ERROR(BlockingWait(node->Open(/*may_create=*/false)).status());
-    // On a board of their own, local files wake none of the jobs that cause traffic.
-    own_jobs_.scheduler()->AllowIdle();
-    const fs::SplitOptions split{.shared = shared,
-                                 .local = {.files = shared.files,
-                                           .expires_history = shared.expires_history,
-                                           .keeps_atime = false,
-                                           .jobs = &own_jobs_},
-                                 .open_local = std::bind_front(&LocalNode::Open, node),
-                                 .warn = shared.locks.warn};
-    node::ClusterNode* const member = own_node_->cluster_node();
-    damage_client_.emplace(store_client(), member->store(),
-                           std::bind_front(&ContentRepair::Add, &content_repair_.emplace(member)));
-    auto vfs = fs::SplitVfs::Create(split, &*damage_client_, env_.env());
-    local_paths_ = vfs->local_paths();
-    vfs_ = std::move(vfs);
-    return Status::Ok();
-  }
-
   Status StartVfs() {
-    fs::VfsOptions vfs = ToVfsOptions(options_);
-    vfs.jobs = jobs();
-    vfs.files.jobs = jobs();  // also of machine-local files, whose own board nobody shows
-    vfs.files.machine = MachineName(options_);
-    vfs.mountpoint = places_.mountpoint;
-    if (options_.local_first) {
-      KVFS_RETURN_IF_ERROR(CreateSplitVfs(vfs));
-    } else {
-      vfs_ = fs::Vfs::Create(vfs, store_client(), env_.env());
-    }
-    const fs::Errno error = BlockingWait(vfs_->Start(StoredOwner(options_)));
+    stack_.emplace(ToMountChoices(places_, options_),
+                   fs::MountStack::Parts{
+                       .client = store_client(),
+                       .env = env_.env(),
+                       .jobs = jobs(),
+                       .member = own_node_ != nullptr ? own_node_->cluster_node() : nullptr,
+                       .local_jobs = &own_jobs_,
+                       .local_store = ToLocalStoreOptions(places_, options_)});
+    KVFS_RETURN_IF_ERROR(BlockingWait(stack_->OpenLocalStore()));
+    const fs::Errno error = BlockingWait(stack_->vfs()->Start(StoredOwner(options_)));
     if (!error.ok()) {
-      vfs_.reset();
       const std::string cause = std::strerror(error.value());
       if (!options_.is_shared()) {
         return Status::IoError("cannot start the filesystem in " + places_.data_directory + ": " +
@@ -353,6 +324,7 @@ class MountServiceImpl final : public MountService {
       return error == fs::Errno(ETIMEDOUT) ? WithQuorumAdvice(Status::Unavailable(text))
                                            : Status::IoError(text);
     }
+    vfs_ = stack_->vfs();
     return Status::Ok();
   }
 
@@ -410,7 +382,7 @@ class MountServiceImpl final : public MountService {
       LogIfSlow(operation, &slow_log_);
     };
     TieFolder();
-    KVFS_ASSIGN_OR_RETURN(mount_, Attach(fuse, vfs_.get()));
+    KVFS_ASSIGN_OR_RETURN(mount_, Attach(fuse, vfs_));
     alarm(kAnswerSeconds);  // if it never answers, the process ends
     const Status started = mount_->Start();
     alarm(0);
@@ -423,12 +395,12 @@ class MountServiceImpl final : public MountService {
                                    .jobs = jobs(),
                                    .slow_log = &slow_log_,
                                    .client = store_client(),
-                                   .vfs = vfs_.get(),
+                                   .vfs = vfs_,
                                    .mount = mount_.get(),
                                    .standalone = node_.get(),
                                    .member = own_node_.get(),
-                                   .local_node = local_node_.has_value() ? &*local_node_ : nullptr,
-                                   .local_paths = local_paths_};
+                                   .local_node = stack_->local_node(),
+                                   .local_paths = stack_->local_paths()};
     admins_.emplace(parts, &admin_);
     KVFS_ASSIGN_OR_RETURN(admin_server_, AdminServer::Start(places_.data_directory, &admin_));
     if (!options_.http.empty()) {
@@ -568,16 +540,11 @@ class MountServiceImpl final : public MountService {
         status = Status::IoError(std::string("cannot write buffered data: ") +
                                  std::strerror(error.value()));
       }
-      vfs_.reset();
+      vfs_ = nullptr;
     }
-    if (content_repair_.has_value()) {
-      BlockingWait(content_repair_->Stop());
-      damage_client_.reset();
-      content_repair_.reset();
-    }
-    if (local_node_.has_value()) {
-      env::KeepWorst(&status, BlockingWait(local_node_->Close()));
-      local_node_.reset();
+    if (stack_.has_value()) {
+      env::KeepWorst(&status, BlockingWait(stack_->Close()));
+      stack_.reset();
     }
     if (node_ != nullptr) {
       Status closed = BlockingWait(node_->Close());
@@ -623,11 +590,8 @@ class MountServiceImpl final : public MountService {
   std::unique_ptr<NodeService> own_node_;  // of the cluster, where this machine is one
   std::unique_ptr<ClusterStore> cluster_;  // a cluster mount has one of these two
   std::unique_ptr<journal::LocalFirstClient> local_first_;
-  std::optional<LocalNode> local_node_;
-  std::optional<ContentRepair> content_repair_;
-  std::optional<DamageClient> damage_client_;  // the client of the shared files
-  std::unique_ptr<fs::Vfs> vfs_;
-  fs::LocalPaths* local_paths_ = nullptr;  // of a local-first vfs_
+  std::optional<fs::MountStack> stack_;
+  fs::Vfs* vfs_ = nullptr;  // of stack_, while it runs
   std::unique_ptr<fs::FuseMount> mount_;
   std::optional<OutageProbe> outage_;  // only with --peers
   std::optional<MountAdmins> admins_;

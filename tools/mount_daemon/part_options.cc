@@ -6,24 +6,18 @@
 #include <utility>
 
 #include "fs/fuse/caller/id_map.h"
-#include "fs/history/restore/history.h"
 #include "fs/model/types.h"
 #include "kvcore/replication/quorum/level.h"
 #include "tools/common/cli/size.h"
 #include "tools/common/log/log_format.h"
+#include "tools/common/os/paths.h"
+#include "tools/common/os/process.h"
 #include "tools/mount_daemon/options/daemon_options.h"
 #include "tools/mount_daemon/options/nofetch.h"
 #include "tools/mount_daemon/options/option_words.h"
+#include "tools/mount_daemon/options/settings.h"
 
 namespace kvfs::tools {
-namespace {
-
-constexpr int64_t kClusterOrphanMicros = 60'000'000;  // another mount may have the file open
-constexpr int64_t kClusterWorkMicros = 5'000'000;
-// Leaves the rest of the promised half second to the commit and the disk.
-constexpr int64_t kQuietWriteMicros = 200'000;
-
-}  // namespace
 
 node::NodeOptions ToNodeOptions(const MountPlaces& places, const MountOptions& options) {
   node::NodeOptions node;
@@ -36,37 +30,33 @@ node::NodeOptions ToNodeOptions(const MountPlaces& places, const MountOptions& o
   return node;
 }
 
-fs::VfsOptions ToVfsOptions(const MountOptions& options) {
+fs::LocalNode::Options ToLocalStoreOptions(const MountPlaces& places, const MountOptions& options) {
+  return {.node = ToNodeOptions(places, options),
+          .directory = LocalStoreIn(places.data_directory),
+          .advice = "; check the disk, and run `kvfs rebuild --local " +
+                    ShellWord(places.mountpoint) + "`, which keeps the readable ones",
+          .log_error = [](const std::string& text) { spdlog::error("{}", text); }};
+}
+
+fs::MountChoices ToMountChoices(const MountPlaces& places, const MountOptions& options) {
   const MemoryPlan memory = DivideMemory(options.memory_bytes);
-  fs::VfsOptions vfs;
-  vfs.files.write_buffer_bytes = memory.write_buffer;
-  vfs.files.chunk_cache_bytes = memory.chunk_cache;
-  if (options.local_first || !options.is_shared()) {
-    vfs.files.quiet_micros = kQuietWriteMicros;
+  fs::MountKind kind = options.is_shared() ? fs::MountKind::kQuorum : fs::MountKind::kStandalone;
+  if (options.local_first) {
+    kind = fs::MountKind::kLocalFirst;
   }
-  vfs.trash_micros = options.read_only ? 0 : options.trash_micros;
-  vfs.expires_history = !options.read_only;
-  if (!options.read_only && !options.is_shared()) {
-    vfs.default_history_micros = fs::history::kDefaultPeriodMicros;
-  }
-  vfs.keeps_atime = !options.read_only && !options.no_atime;
-  if (options.is_shared()) {
-    vfs.is_shared = true;
-    if (!options.local_first) {
-      vfs.files.chunk_cache_bytes /= 2;  // makes room for the item cache and for chunks in flight
-    }
-    if (!options.is_close_to_open) {
-      vfs.open_freshness = fs::Freshness::kRecent;
-    }
-    vfs.shares_locks = !options.fuse.has_local_locks;
-    vfs.locks.lease_micros = options.lock_lease_micros;
-    vfs.locks.warn = [](const std::string& text) { spdlog::warn("{}", text); };
-    vfs.report_conflict = vfs.locks.warn;
-    vfs.orphan_grace_micros = kClusterOrphanMicros;
-    vfs.sweep_micros = options.read_only ? 0 : options.gc_micros;
-    vfs.work_interval_micros = kClusterWorkMicros;
-  }
-  return vfs;
+  return {.kind = kind,
+          .machine = MachineName(options),
+          .mountpoint = places.mountpoint,
+          .is_read_only = options.read_only,
+          .keeps_atime = !options.no_atime,
+          .is_close_to_open = options.is_close_to_open,
+          .shares_locks = !options.fuse.has_local_locks,
+          .trash_micros = options.trash_micros,
+          .sweep_micros = options.gc_micros,
+          .lock_lease_micros = options.lock_lease_micros,
+          .write_buffer_bytes = memory.write_buffer,
+          .cache_bytes = memory.chunk_cache,
+          .warn = [](const std::string& text) { spdlog::warn("{}", text); }};
 }
 
 client::ItemCacheOptions ToCacheOptions(const MountOptions& options) {

@@ -1,7 +1,7 @@
 // Translates the options of a mount into those of its parts.
 #pragma once
 
-#include "fs/mount/vfs.h"
+#include "fs/stack/mount_stack.h"
 #include "kvcore/client/cache/item_cache.h"
 #include "kvcore/node/node.h"
 #include "tools/mount_daemon/options/mount_checks.h"
@@ -12,7 +12,8 @@ namespace kvfs::tools {
 
 // For a standalone store, which also holds the local files of a local-first mount.
 node::NodeOptions ToNodeOptions(const MountPlaces& places, const MountOptions& options);
-fs::VfsOptions ToVfsOptions(const MountOptions& options);
+fs::LocalNode::Options ToLocalStoreOptions(const MountPlaces& places, const MountOptions& options);
+fs::MountChoices ToMountChoices(const MountPlaces& places, const MountOptions& options);
 client::ItemCacheOptions ToCacheOptions(const MountOptions& options);
 
 // Returns the options as `kvfs-admin config` shows them.

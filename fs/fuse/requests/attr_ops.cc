@@ -49,7 +49,8 @@ void OnStatx(fuse_req_t req, fuse_ino_t ino, int, int, fuse_file_info*) {
 }
 #endif
 
-Task<void> SetAttr(Request request, FuseServer* server, Ino ino, SetAttrRequest change) {
+Task<void> SetAttr(Request request, FuseServer* server, Ino ino, SetAttrRequest change,
+                   uint64_t handle) {
   if (!server->ids().is_identity() && (change.set_mode || change.set_uid || change.set_gid)) {
     const FsResult<uint32_t> type = co_await Disarm(server, ino, request.who());
     if (!type.ok()) {
@@ -58,7 +59,7 @@ Task<void> SetAttr(Request request, FuseServer* server, Ino ino, SetAttrRequest 
     }
     change.mode = StorableMode(server->ids(), *type | change.mode) & ALLPERMS;
   }
-  FsResult<Attr> attr = co_await server->vfs().SetAttr(ino, change, request.who());
+  FsResult<Attr> attr = co_await server->vfs().SetAttr(ino, change, request.who(), handle);
   ReplyAttr(std::move(request), server, attr);
 }
 
@@ -77,15 +78,12 @@ Task<void> SetNothing(Request request, FuseServer* server, Ino ino) {
 void OnSetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set,
                fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && file != nullptr && server->vfs().IsStale(file->fh)) {
-    Request(req, &server->in_flight()).Error(ESTALE);
-    return;
-  }
   if (ChangesNothing(to_set)) {
     SetNothing(Request(req, &server->in_flight()), server, ino).Detach();
     return;
   }
-  SetAttr(Request(req, &server->in_flight()), server, ino, ToSetAttr(*attr, to_set, server->ids()))
+  SetAttr(Request(req, &server->in_flight()), server, ino, ToSetAttr(*attr, to_set, server->ids()),
+          file != nullptr ? file->fh : 0)
       .Detach();
 }
 

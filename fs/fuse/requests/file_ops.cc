@@ -20,9 +20,7 @@ namespace {
 constexpr size_t kMaxIovecs = 1000;
 alignas(4096) constexpr std::array<char, 128u << 10> kZeros{};
 
-// O_APPEND must not become a property of the handle: fcntl can change it, and pages dirtied through
-// mmap may come back on any handle and belong where their offset says. Each write states it.
-int VfsFlags(int flags) { return flags & ~(O_APPEND | kKillsSetIds); }
+int VfsFlags(int flags) { return flags & ~kKillsSetIds; }
 
 // On a standalone mount the kernel's offset is always the end of the file.
 WriteOptions OptionsOfWrite(const FuseOptions& mount, const fuse_file_info& file, uint64_t offset,
@@ -236,7 +234,6 @@ void OnRead(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file
 
 Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, uint64_t offset,
                  Bytes data, bool kills_set_ids, WriteOptions options) {
-  const uint64_t size = data.size();
   if (kills_set_ids) {
     const Errno dropped = co_await DropSetIds(server, ino, request.who());
     if (!dropped.ok()) {
@@ -246,10 +243,6 @@ Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, 
   }
   FsResult<uint64_t> written =
       co_await server->vfs().Write(ino, handle, offset, std::move(data), options);
-  // As in OnWrite, since the write itself may have revealed that the lock has expired.
-  if (!written.ok() && options.is_writeback && server->vfs().IsFenced(handle)) {
-    written = size;
-  }
   if (written.ok()) {
     request.Written(*written);
   } else {
@@ -260,11 +253,6 @@ Task<void> Write(Request request, FuseServer* server, Ino ino, uint64_t handle, 
 void OnWrite(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t offset,
              fuse_file_info* file) {
   auto* server = FuseServer::Of(req);
-  if (file->writepage != 0 && server->vfs().IsFenced(file->fh)) {
-    // Discarded; msync reports it. The kernel would pass an error here on to any other descriptor.
-    Request(req, &server->in_flight()).Written(size);
-    return;
-  }
   // Copied: the request's buffer serves the next request once this function returns.
   Write(Request(req, &server->in_flight()), server, ino, file->fh, static_cast<uint64_t>(offset),
         Bytes(data, size), (file->flags & kKillsSetIds) != 0,
@@ -351,7 +339,7 @@ void OnSeek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence, fuse_file_
 }
 
 Task<void> CopyRange(Request request, FuseServer* server, Ino from, uint64_t from_offset, Ino to,
-                     uint64_t to_offset, uint64_t size) {
+                     uint64_t to_offset, uint64_t size, CopyHandles handles) {
   if (!request.who().is_root()) {
     const Errno dropped = co_await DropSetIds(server, to, request.who());
     if (!dropped.ok()) {
@@ -360,7 +348,7 @@ Task<void> CopyRange(Request request, FuseServer* server, Ino from, uint64_t fro
     }
   }
   FsResult<uint64_t> copied =
-      co_await server->vfs().CopyRange(from, from_offset, to, to_offset, size);
+      co_await server->vfs().CopyRange(from, from_offset, to, to_offset, size, handles);
   if (copied.ok()) {
     request.Written(*copied);
   } else {
@@ -377,12 +365,8 @@ void OnCopyFileRange(fuse_req_t req, fuse_ino_t from, off_t from_offset, fuse_fi
     request.Error(EINVAL);
     return;
   }
-  if (server->vfs().IsStale(source->fh) || server->vfs().IsStale(target->fh)) {
-    request.Error(ESTALE);
-    return;
-  }
   CopyRange(std::move(request), server, from, static_cast<uint64_t>(from_offset), to,
-            static_cast<uint64_t>(to_offset), size)
+            static_cast<uint64_t>(to_offset), size, {.from = source->fh, .to = target->fh})
       .Detach();
 }
 

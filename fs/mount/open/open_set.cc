@@ -26,6 +26,21 @@ bool OpenSet::IsOpen(Ino ino) const {
 
 bool OpenSet::IsKnown(Ino ino) const { return inodes_->Find(ino).has_value(); }
 
+std::shared_ptr<void> OpenSet::BeginRemoval(Ino ino) {
+  const std::lock_guard lock(mutex_);
+  removals_.insert(ino);
+  const auto end = [this, ino](void* /*none*/) {
+    const std::lock_guard ending(mutex_);
+    removals_.erase(removals_.find(ino));
+  };
+  return {nullptr, end};
+}
+
+bool OpenSet::IsDeletedHere(Ino ino) const {
+  const std::lock_guard lock(mutex_);
+  return orphans_.contains(ino) || removals_.contains(ino);
+}
+
 void OpenSet::Pin(Ino ino) {
   std::lock_guard lock(mutex_);
   ++pins_[ino];
@@ -63,6 +78,9 @@ bool OpenSet::TakeOrphan(Ino ino) {
   }
   if (IsOpen(ino) || IsKnown(ino)) {
     return false;
+  }
+  if (files_->DirtyBytes(ino) > 0) {
+    return true;  // it stays listed, or the commit of its buffers would bring it back
   }
   std::lock_guard lock(mutex_);
   return orphans_.erase(ino) > 0;

@@ -24,6 +24,7 @@ class OpenSet : public OpenFiles {
   Task<env::AsyncMutex::Guard> HoldOpens(Ino ino) override;
   bool IsOpen(Ino ino) const override;
   bool IsKnown(Ino ino) const override;
+  std::shared_ptr<void> BeginRemoval(Ino ino) override;
 
   // An inode that is not open yet counts as open from Pin to Unpin: a file under creation.
   void Pin(Ino ino);
@@ -35,6 +36,8 @@ class OpenSet : public OpenFiles {
   bool HasOrphan(Ino ino) const;
   // True, once, if the inode is an orphan that has waited long enough: reclaim it.
   bool TakeOrphan(Ino ino);
+  // Whether it is an orphan, or is about to become one, by a call on this mount.
+  bool IsDeletedHere(Ino ino) const;
 
  private:
   static constexpr size_t kLocks = 64;
@@ -42,9 +45,10 @@ class OpenSet : public OpenFiles {
   const FileManager* const files_;
   const InodeTable* const inodes_;
   std::vector<std::unique_ptr<env::AsyncMutex>> locks_;  // by inode number
-  mutable std::mutex mutex_;                             // guards the two below
+  mutable std::mutex mutex_;                             // guards the three below
   std::unordered_map<Ino, uint32_t> pins_;
   std::unordered_set<Ino> orphans_;
+  std::unordered_multiset<Ino> removals_;
 };
 
 }  // namespace kvfs::fs

@@ -95,8 +95,9 @@ class SidesTest : public ::testing::Test {
     *open = {created->attr.ino, created->open.handle};
     return 0;
   }
-  void Write(Side side, const Open& open, uint64_t offset, const Bytes& data) {
-    const auto written = nodes_.Run(vfs_[side]->Write(open.ino, open.handle, offset, data));
+  void Write(Side side, const Open& open, uint64_t offset, const Bytes& data,
+             WriteOptions options = {}) {
+    const auto written = nodes_.Run(vfs_[side]->Write(open.ino, open.handle, offset, data, options));
     EXPECT_TRUE(written.ok()) << "errno " << written.error().value();
   }
   void Publish(Side side, const Open& open) {

@@ -168,8 +168,8 @@ TEST_F(VfsTest, AppendsGoToTheEndWhereverItIs) {
   auto first = vfs.Await(vfs->Open(file, O_WRONLY | O_APPEND));
   auto second = vfs.Await(vfs->Open(file, O_WRONLY | O_APPEND));
   ASSERT_TRUE(first.ok() && second.ok());
-  EXPECT_EQ(*vfs.Await(vfs->Write(file, first->handle, 3, "two")), 3u);
-  EXPECT_EQ(*vfs.Await(vfs->Write(file, second->handle, 3, "three")), 5u);
+  EXPECT_EQ(*vfs.Await(vfs->Write(file, first->handle, 3, "two", {.append = true})), 3u);
+  EXPECT_EQ(*vfs.Await(vfs->Write(file, second->handle, 3, "three", {.append = true})), 5u);
   EXPECT_EQ(Close(file, first->handle) + Close(file, second->handle), 0);
   EXPECT_EQ(vfs.ReadFile(file), "onetwothree");
 }

@@ -46,7 +46,8 @@ class ConflictSide {
     if (!file.ok()) {
       return ErrorOf(file);
     }
-    EXPECT_TRUE(vfs.Await(vfs->Write(file->attr.ino, file->open.handle, 0, content)).ok());
+    EXPECT_TRUE(
+        vfs.Await(vfs->Write(file->attr.ino, file->open.handle, 0, content, {.append = true})).ok());
     EXPECT_TRUE(vfs.Await(vfs->Flush(file->attr.ino, file->open.handle)).ok());
     return vfs.Await(vfs->Release(file->attr.ino, file->open.handle)).value();
   }

@@ -144,7 +144,7 @@ TEST_F(OpenDuplicatesTest, EmptyLogThatIsWrittenLaterIsJoined) {
   Heal();
   ASSERT_EQ(Names(kNear), std::set<std::string>{"file"});
   for (const Side side : {kNear, kFar}) {
-    Write(side, open[side], 0, side == kNear ? "near\n" : "far\n");
+    Write(side, open[side], 0, side == kNear ? "near\n" : "far\n", {.append = true});
     Close(side, open[side]);
   }
   Sleep(30 * kSecond);

@@ -267,7 +267,7 @@ TEST_F(Conversion, WaitsForSpaceAndSaysSo) {
 TEST_F(Conversion, OpenFilesLocksAndStrongDirectoriesCarryOver) {
   MakeDirectory(kQuorum, "strong");
   const fs::Ino strong = Find(kQuorum, "strong");
-  fs::Vfs* const vfs = mounts_[kQuorum].vfs.get();
+  fs::Vfs* const vfs = mounts_[kQuorum].vfs;
   ASSERT_TRUE(nodes_.Run(vfs->SetXattr(strong, "user.kvfs.consistency", "strong", 0, false)).ok());
   Write(kQuorum, "db.txt", "old");
   const OpenFile holder = Open(kQuorum, "db.txt");

@@ -31,14 +31,17 @@ class WakingHolder : public Household, public ::testing::WithParamInterface<std:
     Sleep(20 * kSecond);
   }
   // The link returns the first parameter's milliseconds after the machine.
-  void ExpectWritesDiscardedOnWaking() {
+  void ExpectWritesKeptOffTheFileOnWaking() {
     Isolate(kA);
     nodes_.world().machine(kA).Resume();
     Sleep(std::get<0>(GetParam()) * kMilli);
     Heal();
     EXPECT_EQ(Fsync(old_), ESTALE);
     EXPECT_EQ(Read(kA, "f"), "bbbb");
-    EXPECT_THAT(Names(kA), ElementsAre("f"));
+    // They become a conflict copy if the other's write arrives before the revocation does.
+    for (const std::string& name : Names(kA)) {
+      EXPECT_EQ(Read(kA, name), name == "f" ? "bbbb" : "a...") << name;
+    }
   }
 
   OpenFile old_;
@@ -47,14 +50,14 @@ class WakingHolder : public Household, public ::testing::WithParamInterface<std:
 TEST_P(WakingHolder, LearnsOfRevocationByMajority) {
   LockOnA();
   TakeOverWhileASleeps();
-  ExpectWritesDiscardedOnWaking();
+  ExpectWritesKeptOffTheFileOnWaking();
 }
 
 TEST_P(WakingHolder, LearnsOfRevocationByOfflineMachine) {
   SwitchOff(kC);
   LockOnA();
   TakeOverWhileASleeps();
-  ExpectWritesDiscardedOnWaking();
+  ExpectWritesKeptOffTheFileOnWaking();
 }
 
 TEST_P(WakingHolder, LearnsOfRevocationAfterAnEarlierOutage) {
@@ -63,7 +66,7 @@ TEST_P(WakingHolder, LearnsOfRevocationAfterAnEarlierOutage) {
   Sleep(20 * kSecond);
   Heal();
   TakeOverWhileASleeps();
-  ExpectWritesDiscardedOnWaking();
+  ExpectWritesKeptOffTheFileOnWaking();
 }
 
 INSTANTIATE_TEST_SUITE_P(LinkDelays, WakingHolder,

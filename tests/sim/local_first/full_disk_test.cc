@@ -43,7 +43,7 @@ class FillingDisk : public Household {
     }
   }
 
-  fs::Vfs* vfs() { return machine_ == kA ? mounts_[kA].vfs.get() : own_vfs_.get(); }
+  fs::Vfs* vfs() { return machine_ == kA ? mounts_[kA].vfs : own_vfs_.get(); }
   engine::Db* db() { return machine_ == kA ? nodes_.node(kA)->db() : own_node_->db(); }
   bool IsWriteBackFailing() {
     const env::JobBoard* const jobs = machine_ == kA ? nodes_.node(kA)->jobs() : &own_jobs_;

@@ -196,7 +196,7 @@ TEST_F(OneDiskFull, FullMachineDeletesTheHalfArrivedFile) {
 TEST_F(OneDiskFull, WriterDeletesAFileWhoseChunksWentAhead) {
   Remove(kA, "video");
   Sleep(60 * kSecond);
-  fs::Vfs* const vfs = mounts_[kA].vfs.get();
+  fs::Vfs* const vfs = mounts_[kA].vfs;
   const auto made = nodes_.Run(vfs->CreateFile(fs::kRootIno, "film", 0644, O_WRONLY, {}));
   ASSERT_TRUE(made.ok());
   for (uint64_t offset = 0; offset < 48 * kMiB; offset += 8 * kMiB) {

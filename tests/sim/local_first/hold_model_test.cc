@@ -46,7 +46,7 @@ class HoldModel : public Household, public ::testing::WithParamInterface<uint64_
     writer.is_own = Pick(2) == 0;
     const fs::Ino parent = writer.is_own || Pick(2) == 0 ? fs::kRootIno : Find(machine, "d");
     const std::string name = writer.is_own ? OwnName(machine) : std::string(1, "ab"[Pick(2)]);
-    fs::Vfs* const vfs = mounts_[machine].vfs.get();
+    fs::Vfs* const vfs = mounts_[machine].vfs;
     writer.opened_micros = Now();
     const auto made = nodes_.Run(
         vfs->CreateFile(parent, name, 0644, O_WRONLY | O_TRUNC, {.uid = 1000, .gid = 1000}));

@@ -9,7 +9,7 @@ class Holds : public Household {
   Holds() {
     Write(kA, "f", "old");
     Sleep(2 * kSecond);
-    fs::Vfs* const vfs = mounts_[kA].vfs.get();
+    fs::Vfs* const vfs = mounts_[kA].vfs;
     const fs::Ino ino = Find(kA, "f");
     file_ = {vfs, ino, nodes_.Run(vfs->Open(ino, O_WRONLY | O_TRUNC))->handle};
   }
@@ -19,10 +19,10 @@ class Holds : public Household {
         nodes_.Run(file_.vfs->Write(file_.ino, file_.handle, written_.size(), bytes, {})).ok());
     written_ += bytes;
   }
-  // Writes for longer than the mount buffers, and never pauses.
+  // Writes for longer than the mount buffers, and faster than a log grows.
   void KeepWriting() {
     for (int i = 0; i < 12; ++i) {
-      Add(Chunks("n"));
+      Add(Chunks("nnn"));
       Sleep(kSecond);
       ASSERT_TRUE(Read(kB, "f") == "old") << i;
     }
@@ -51,10 +51,10 @@ TEST_F(Holds, ShowsAtTheClose) {
 
 TEST_F(Holds, CloseOfADuplicateShowsNothing) {
   for (int i = 0; i < 10; ++i) {
-    Add("line\n");
+    Add(Chunks("nnn"));
     ASSERT_TRUE(nodes_.Run(file_.vfs->Flush(file_.ino, file_.handle)).ok());
     Sleep(kSecond);
-    ASSERT_EQ(Read(kB, "f"), "old") << i;
+    ASSERT_TRUE(Read(kB, "f") == "old") << i;
   }
   Close();
   ExpectEverywhere(kSecond);
@@ -193,7 +193,7 @@ TEST_F(Household, CopyStaysWhenItsContentIsWrittenOverTheFile) {
 TEST_F(WithHistory, RewindOfAHeldFileCanBeUndone) {
   Write(kA, "f", "old");
   const int64_t before = Mark();
-  fs::Vfs* const vfs = mounts_[kA].vfs.get();
+  fs::Vfs* const vfs = mounts_[kA].vfs;
   std::vector<fs::CreateReply> files;
   for (const char* const name : {"f", "g"}) {
     const fs::CreateReply& file = files.emplace_back(*nodes_.Run(

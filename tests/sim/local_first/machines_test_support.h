@@ -120,7 +120,7 @@ class LocalFirst : public ::testing::Test {
     });
   }
 
-  SimFiles Files(size_t machine) { return SimFiles(mounts_[machine].vfs.get()); }
+  SimFiles Files(size_t machine) { return SimFiles(mounts_[machine].vfs); }
   template <typename... Parameters, typename... Arguments>
   int Try(size_t machine, Task<fs::Errno> (SimFiles::*call)(Parameters...),
           Arguments... arguments) {
@@ -188,7 +188,7 @@ class LocalFirst : public ::testing::Test {
     uint64_t handle = 0;
   };
   OpenFile Open(size_t machine, const std::string& path) {
-    fs::Vfs* const vfs = mounts_[machine].vfs.get();
+    fs::Vfs* const vfs = mounts_[machine].vfs;
     const fs::Ino ino = Find(machine, path);
     return {vfs, ino, nodes_.Run(vfs->Open(ino, O_RDWR))->handle};
   }

@@ -17,7 +17,7 @@ class NewFiles : public Household {
   }
 
   void Create(size_t machine = kA, fs::Ino directory = fs::kRootIno, int flags = O_WRONLY) {
-    fs::Vfs* const vfs = mounts_[machine].vfs.get();
+    fs::Vfs* const vfs = mounts_[machine].vfs;
     const auto made = nodes_.Run(vfs->CreateFile(directory, "f", 0644, flags, {}));
     ASSERT_TRUE(made.ok());
     file_ = {vfs, made->attr.ino, made->open.handle};

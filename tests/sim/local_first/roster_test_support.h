@@ -88,7 +88,7 @@ class FiveMachines : public Household {
   }
   void MakeStrong(size_t machine, const std::string& path) {
     MakeDirectory(machine, path);
-    fs::Vfs* const vfs = mounts_[machine].vfs.get();
+    fs::Vfs* const vfs = mounts_[machine].vfs;
     ASSERT_TRUE(
         nodes_.Run(vfs->SetXattr(Find(machine, path), "user.kvfs.consistency", "strong", 0, false))
             .ok());

@@ -130,18 +130,22 @@ class Vault : protected WithPlace, public FiveMachines {
   // Works on the vault as it is at this moment, as if all machines had just been lost.
   Recovered Recover(const std::string& distrusted = "") { return RecoverFrom(place, distrusted); }
   Recovered RecoverFrom(vault::SimPlace copy, const std::string& distrusted = "") {
+    testing::MemoryLocalStore store;
+    return RecoverInto(&store, std::move(copy), distrusted);
+  }
+  Recovered RecoverInto(testing::MemoryLocalStore* store, vault::SimPlace copy,
+                        const std::string& distrusted = "") {
     copy.calls = 0;
     copy.calls_that_change = 0;
     copy.fail_one_in = 0;
     copy.max_delay_micros = 1;
     vault::SimStorage storage(&copy);
-    testing::MemoryLocalStore store;
     const fs::FilesystemRules rules;
     const auto membership = [&](const vault::Founder& founder) {
       return node::RecoveryMembership(founder.node, founder.key, distrusted);
     };
     const auto recovery = nodes_.Run(
-        vault::Recovery::Open({&storage, &store, &rules, membership,
+        vault::Recovery::Open({&storage, store, &rules, membership,
                                nodes_.world().machine(kMachines).env().clock, place.scheduler},
                               phrase_));
     const auto state = recovery.ok() ? nodes_.Run((*recovery)->Rebuild()) : recovery.status();
@@ -149,7 +153,7 @@ class Vault : protected WithPlace, public FiveMachines {
         state.ok() ? nodes_.Run((*recovery)->ReadContent([](uint64_t) {})) : state.status();
     EXPECT_EQ(copy.calls_that_change, 0U);
     return verdict.ok()
-               ? Recovered{{},         state->records, verdict->unreadable_files, TreeIn(&store),
+               ? Recovered{{},         state->records, verdict->unreadable_files, TreeIn(store),
                            copy.calls, state->writes}
                : Recovered{verdict.status(), {}};
   }

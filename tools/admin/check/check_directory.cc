@@ -17,7 +17,7 @@
 #include "kvcore/node/store/store_check.h"
 #include "kvcore/ops/store_admin.h"
 #include "tools/admin/check/fsck_contents.h"
-#include "tools/admin/check/offline_store.h"
+#include "tools/admin/check/offline_access.h"
 #include "tools/admin/check/piecewise_check.h"
 #include "tools/admin/connect/long_request.h"
 #include "tools/common/cli/fsck_report.h"
@@ -195,7 +195,7 @@ class ConflictSpotter final : public client::ForwardingClient {
   bool has_met_conflict_ = false;
 };
 
-Task<fs::FsResult<fs::FsckReport>> CheckMemberTree(OfflineStore* member, env::Env env,
+Task<fs::FsResult<fs::FsckReport>> CheckMemberTree(fs::OfflineStore* member, env::Env env,
                                                    fs::FsckProgress* progress) {
   using Kind = fs::FsckProblem::Kind;
   ConflictSpotter client(member->client());
@@ -217,7 +217,7 @@ Task<fs::FsResult<fs::FsckReport>> CheckMemberTree(OfflineStore* member, env::En
 }
 
 // Checks as much of the tree as the node is meant to hold.
-Result<admin::CheckResponse> CheckMember(OfflineStore* member, const FsckFlags& flags,
+Result<admin::CheckResponse> CheckMember(fs::OfflineStore* member, const FsckFlags& flags,
                                          env::Env env) {
   bool is_complete = false;
   KVFS_ASSIGN_OR_RETURN(admin::CheckResponse check,
@@ -250,9 +250,10 @@ Result<admin::CheckResponse> CheckDirectory(const std::string& data_directory,
   }
   env::posix::PosixEnv env(kSchedulerThreads);
   KVFS_ASSIGN_OR_RETURN(const auto key, LoadEncryptionKey(encryption));
-  auto member = OfflineStore::Open(data_directory, key, "kvfs-admin fsck", env.env());
+  auto member = fs::OfflineStore::Open(data_directory, OfflineOptions(key, "kvfs-admin fsck"), env.env(),
+                                       BlockingWaiter());
   if (!member.ok() || !(*member)->identity().in_cluster) {
-    member = std::unique_ptr<OfflineStore>();  // unlocks it; an error comes again
+    member = std::unique_ptr<fs::OfflineStore>();  // unlocks it; an error comes again
     return CheckStandalone(data_directory, flags, key, env.env(), interrupts);
   }
   if (flags.repair) {

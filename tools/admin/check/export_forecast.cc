@@ -12,7 +12,7 @@ std::vector<client::ChunkDrop> ExportForecast::ChunksToRead(fs::InodeRef file) {
   if (!versions.ok()) {
     return tops;
   }
-  for (const StoredTree::Version& version : *versions) {
+  for (const fs::StoredTree::Version& version : *versions) {
     fs::derive::AddTopChunks(file, version.record, &tops);
   }
   const bool has_links = !tops.empty() && versions->front().record.nlink() > 1;
@@ -30,9 +30,9 @@ void ExportForecast::AnnounceMore() {
       read_ahead_->Announce(ChunksToRead(next));
       announced_.push_back(next.ino);
     } else if (visited_.insert(next.ino).second) {
-      std::vector<StoredTree::Name> names;
+      std::vector<fs::StoredTree::Name> names;
       (void)tree_->ListNames(next.ino, &names);
-      for (const StoredTree::Name& name : names | std::views::reverse) {
+      for (const fs::StoredTree::Name& name : names | std::views::reverse) {
         unvisited_.push_back(name.ref);
       }
     }

@@ -6,14 +6,14 @@
 #include <set>
 #include <vector>
 
+#include "fs/offline/stored_tree.h"
 #include "kvcore/journal/vault/read_ahead.h"
-#include "tools/admin/check/stored_tree.h"
 
 namespace kvfs::tools {
 
 class ExportForecast {
  public:
-  ExportForecast(StoredTree* tree, journal::vault::ReadAhead* read_ahead)
+  ExportForecast(fs::StoredTree* tree, journal::vault::ReadAhead* read_ahead)
       : tree_(tree), read_ahead_(read_ahead) {}
 
   // Call it for each name of a file that the export comes to. The export may leave some out.
@@ -25,7 +25,7 @@ class ExportForecast {
   std::vector<client::ChunkDrop> ChunksToRead(fs::InodeRef file);
   void EndFile();
 
-  StoredTree* const tree_;
+  fs::StoredTree* const tree_;
   journal::vault::ReadAhead* const read_ahead_;
   std::vector<fs::InodeRef> unvisited_{{fs::kRootIno, fs::kRootIno}};  // the next one last
   std::set<fs::Ino> visited_;  // the directories, and the files with chunks and several names

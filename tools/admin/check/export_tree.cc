@@ -15,9 +15,9 @@
 #include "fs/model/names.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/admin/check/export_forecast.h"
-#include "tools/admin/check/stored_tree.h"
-#include "tools/backup/entry_files.h"
+#include "tools/admin/check/offline_access.h"
 #include "tools/backup/free_name.h"
+#include "tools/backup/posix_sink.h"
 #include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
 
@@ -42,12 +42,14 @@ backup::Entry EntryOf(const fs::pb::Inode& record, const Bytes& name) {
 
 // One of the two stores of a data directory: the shared one, or that of the machine-local files.
 struct ExportSource {
-  ExportSource(std::unique_ptr<OfflineStore> opened, std::string path, env::Env env)
-      : store(std::move(opened)), directory(std::move(path)), tree(store.get(), env) {}
+  ExportSource(std::unique_ptr<fs::OfflineStore> opened, std::string path, env::Env env)
+      : store(std::move(opened)),
+        directory(std::move(path)),
+        tree(store.get(), env, BlockingWaiter()) {}
 
-  const std::unique_ptr<OfflineStore> store;
+  const std::unique_ptr<fs::OfflineStore> store;
   const std::string directory;
-  StoredTree tree;
+  fs::StoredTree tree;
   std::set<fs::Ino> seen;
   std::map<fs::Ino, std::string> linked;  // the first path of each file with several names
 };
@@ -81,7 +83,7 @@ class Exporter {
     Prepare(shared_);
     if (local_ != nullptr) {
       Prepare(local_);
-      for (const StoredTree::Name& shadow : NamesIn(local_, fs::kRootIno, local_->directory)) {
+      for (const fs::StoredTree::Name& shadow : NamesIn(local_, fs::kRootIno, local_->directory)) {
         shadows_[shadow.name] = shadow.ref;
       }
     }
@@ -90,14 +92,16 @@ class Exporter {
     KVFS_RETURN_IF_ERROR(local_ == nullptr ? Status::Ok() : WriteNameless(local_));
     KVFS_RETURN_IF_ERROR(FinishDirectory(shared_, fs::kRootIno, top_));
     // The user may delete the store next.
-    if (syncfs(top_.fd.get()) != 0) {
-      return ErrnoStatus("cannot write " + request_.target, errno);
-    }
+    KVFS_RETURN_IF_ERROR(Checked(posix_sink::Sync(top_.fd.get()), "write", ""));
     return counts_;
   }
 
  private:
   std::string Shown(const std::string& path) const { return request_.target + path; }
+
+  Status Checked(int error, const std::string& verb, const std::string& path) const {
+    return error == 0 ? Status::Ok() : ErrnoStatus("cannot " + verb + " " + Shown(path), error);
+  }
 
   void ReportUnreadable(const std::string& shown, fs::Errno error, const std::string& outcome) {
     const bool is_damaged = error == fs::Errno(EIO);
@@ -133,9 +137,9 @@ class Exporter {
     }
   }
 
-  std::vector<StoredTree::Name> NamesIn(ExportSource* source, fs::Ino directory,
-                                        const std::string& shown) {
-    std::vector<StoredTree::Name> names;
+  std::vector<fs::StoredTree::Name> NamesIn(ExportSource* source, fs::Ino directory,
+                                            const std::string& shown) {
+    std::vector<fs::StoredTree::Name> names;
     if (const fs::Errno listed = source->tree.ListNames(directory, &names); !listed.ok()) {
       ReportUnreadable(shown, listed, "some of its entries were not exported");
     }
@@ -151,8 +155,8 @@ class Exporter {
 
   // Returns the content of a private file that a crash has kept from its shared inode, or nullopt.
   // A spool that is not taken here has no path, and so is reported and goes to lost+found.
-  std::optional<StoredTree::Version> TakeSpoolOf(const ExportSource* source,
-                                                 const StoredTree::Version& file) {
+  std::optional<fs::StoredTree::Version> TakeSpoolOf(const ExportSource* source,
+                                                     const fs::StoredTree::Version& file) {
     const Bytes start = fs::SpoolNameStart(file.ref.ino);
     const auto found = shadows_.lower_bound(start);
     const bool has_spool = found != shadows_.end() && found->first.starts_with(start);
@@ -173,11 +177,11 @@ class Exporter {
       local_->seen.insert(shadow->ino);
       KVFS_RETURN_IF_ERROR(FillDirectory(local_, shadow->ino, directory));
     }
-    std::vector<StoredTree::Name> names = NamesIn(source, ino, Shown(directory->path));
-    for (StoredTree::Name& name : names) {
+    std::vector<fs::StoredTree::Name> names = NamesIn(source, ino, Shown(directory->path));
+    for (fs::StoredTree::Name& name : names) {
       name.name = directory->Claim(name.name);
     }
-    for (const StoredTree::Name& name : names) {
+    for (const fs::StoredTree::Name& name : names) {
       KVFS_RETURN_IF_ERROR(WriteInode(source, name.ref, name.name, directory));
     }
     return Status::Ok();
@@ -203,22 +207,26 @@ class Exporter {
     return SetAttributes(source, versions->front(), directory.fd.get(), ".", directory.path);
   }
 
-  Status SetAttributes(ExportSource* source, const StoredTree::Version& version, int directory,
+  Status SetAttributes(ExportSource* source, const fs::StoredTree::Version& version, int directory,
                        const Bytes& name, const std::string& path) {
     backup::Entry entry = EntryOf(version.record, name);
+    std::map<Bytes, Bytes> xattrs;
     if (version.record.xattr_bits() != 0) {
-      if (const fs::Errno read = source->tree.ReadXattrs(version.ref, &entry); !read.ok()) {
+      if (const fs::Errno read = source->tree.ReadXattrs(version.ref, &xattrs); !read.ok()) {
         ReportUnreadable(Shown(path), read, "some of its extended attributes were not exported");
       }
     }
-    const Status set = SetEntryAttributes(directory, name, entry, Shown(path));
-    if (!set.ok() && entry.xattrs_size() > 0) {
-      // A target without extended attributes still gets modes and times. If that fails too, the
-      // first error stands for both.
-      entry.clear_xattrs();
-      (void)SetEntryAttributes(directory, name, entry, Shown(path));
+    for (const auto& [key, value] : xattrs) {
+      backup::Xattr* const xattr = entry.add_xattrs();
+      xattr->set_name(key);
+      xattr->set_value(value);
     }
-    return Tolerate(set, path);
+    posix_sink::Refusals refusals;
+    const int rights =
+        posix_sink::SetRights(directory, name, entry, posix_sink::Xattrs::kExact, &refusals);
+    const int times = posix_sink::SetTimes(directory, name, entry, &refusals);
+    const Status set = Checked(rights != 0 ? rights : times, "set the attributes of", path);
+    return Tolerate(set.ok() ? refusals.ToStatus(Shown(path)) : set, path);
   }
 
   Result<ExportDirectory> MakeDirectory(const ExportDirectory& parent, const Bytes& name) const {
@@ -269,38 +277,37 @@ class Exporter {
       ReportUnreadable(Shown(path), versions.error(), "it was not exported");
       return Status::Ok();
     }
-    for (const StoredTree::Version& version : *versions) {
+    for (const fs::StoredTree::Version& version : *versions) {
       const Bytes own = version.lost ? parent->Claim(fs::ConflictName(name, *version.lost)) : name;
       KVFS_RETURN_IF_ERROR(WriteFile(source, version, own, *parent));
     }
     return Status::Ok();
   }
 
-  Status WriteFile(ExportSource* source, const StoredTree::Version& version, const Bytes& name,
+  Status WriteFile(ExportSource* source, const fs::StoredTree::Version& version, const Bytes& name,
                    const ExportDirectory& parent) {
     const std::string path = parent.path + "/" + name;
     backup::Entry entry = EntryOf(version.record, name);
     entry.set_target(version.inline_bytes);
-    auto file = CreateEntry(parent.fd.get(), entry, Shown(path));
-    if (!file.ok()) {
-      return Tolerate(file.error(), path);
+    UniqueFd file;
+    if (const int error = posix_sink::Create(parent.fd.get(), name, entry, &file); error != 0) {
+      return Tolerate(Checked(error, "create", path), path);
     }
     if (S_ISREG(entry.mode())) {
-      const std::optional<StoredTree::Version> spool = TakeSpoolOf(source, version);
-      const StoredTree::Version& content = spool.has_value() ? *spool : version;
-      StoredTree& tree = spool.has_value() ? local_->tree : source->tree;
+      const std::optional<fs::StoredTree::Version> spool = TakeSpoolOf(source, version);
+      const fs::StoredTree::Version& content = spool.has_value() ? *spool : version;
+      fs::StoredTree& tree = spool.has_value() ? local_->tree : source->tree;
       Status written;
       Status may_go_on;
       const fs::Errno read = tree.ReadData(content, [&](uint64_t offset, ByteView bytes) {
         counts_.bytes += bytes.size();
-        written = WriteFully(file->get(), offset, bytes, Shown(path));
+        written = Checked(posix_sink::Write(file.get(), offset, bytes), "write", path);
         may_go_on = ShowProgress();
         return written.ok() && may_go_on.ok();
       });
-      if (read.ok() && ftruncate(file->get(), static_cast<off_t>(content.record.size())) != 0) {
-        written = ErrnoStatus("cannot write " + Shown(path), errno);
+      if (read.ok()) {
+        written = Checked(posix_sink::Close(std::move(file), content.record.size()), "write", path);
       }
-      *file = UniqueFd();  // on some filesystems, closing sets the mtime
       if (!read.ok() || !written.ok()) {
         // A part of a file would pass for the whole.
         if (unlinkat(parent.fd.get(), name.c_str(), 0) != 0) {
@@ -319,53 +326,30 @@ class Exporter {
     return SetAttributes(source, version, parent.fd.get(), name, path);
   }
 
-  // Returns the inodes that the walk has not reached, by number.
-  std::map<fs::Ino, fs::pb::Inode> FindNameless(ExportSource* source) {
-    std::set<Bytes> keys;
-    bool is_complete = source->store->ListKeys(&keys).ok();
-    std::map<fs::Ino, fs::pb::Inode> nameless;
-    for (const Bytes& key : keys) {
-      std::vector<fs::pb::Inode> records;
-      if (const auto home = fs::keys::HomeOfPk(key)) {
-        is_complete &= source->tree.ListInodes(*home, &records).ok();
-      }
-      for (const fs::pb::Inode& record : records) {
-        if (!source->seen.contains(record.ino())) {
-          nameless.emplace(record.ino(), record);
-        }
-      }
-    }
-    if (!is_complete) {
-      ReportUnreadable(source->directory, EIO, "files that have lost their names may be missing");
-    }
-    return nameless;
-  }
-
   // Rescues what no path leads to: the contents of a damaged directory, or of one that another
   // machine has removed in a conflict that is not resolved yet.
   Status WriteNameless(ExportSource* source) {
-    const std::map<fs::Ino, fs::pb::Inode> nameless = FindNameless(source);
-    // The tops of the lost trees come first, so that the rest keeps its names.
-    for (const bool only_tops : {true, false}) {
-      for (const auto& [ino, record] : nameless) {
-        std::vector<StoredTree::Name> names;
-        if (source->seen.contains(ino) ||
-            (only_tops &&
-             (nameless.contains(record.sole_link().parent()) || !record.has_sole_link())) ||
-            (S_ISDIR(record.mode()) && !ShadowOf(source, ino).has_value() &&
-             source->tree.ListNames(ino, &names).ok() && names.empty())) {
-          continue;
-        }
-        if (lost_and_found_.fd.get() < 0) {
-          KVFS_ASSIGN_OR_RETURN(lost_and_found_, MakeDirectory(top_, top_.Claim("lost+found")));
-        }
-        const Bytes& last_name = record.sole_link().name();
-        const Bytes name = lost_and_found_.Claim(
-            std::to_string(ino) + (fs::CheckName(last_name).ok() ? "-" + last_name : ""));
-        const std::string shown = Shown(lost_and_found_.path + "/" + name);
-        request_.report({shown, "nameless", shown + " has no path in the store"});
-        KVFS_RETURN_IF_ERROR(WriteInode(source, {ino, record.home()}, name, &lost_and_found_));
+    std::vector<fs::pb::Inode> nameless;
+    if (!source->tree.ListNameless(source->seen, &nameless).ok()) {
+      ReportUnreadable(source->directory, EIO, "files that have lost their names may be missing");
+    }
+    for (const fs::pb::Inode& record : nameless) {
+      const fs::Ino ino = record.ino();
+      std::vector<fs::StoredTree::Name> names;
+      if (source->seen.contains(ino) ||
+          (S_ISDIR(record.mode()) && !ShadowOf(source, ino).has_value() &&
+           source->tree.ListNames(ino, &names).ok() && names.empty())) {
+        continue;
       }
+      if (lost_and_found_.fd.get() < 0) {
+        KVFS_ASSIGN_OR_RETURN(lost_and_found_, MakeDirectory(top_, top_.Claim("lost+found")));
+      }
+      const Bytes& last_name = record.sole_link().name();
+      const Bytes name = lost_and_found_.Claim(
+          std::to_string(ino) + (fs::CheckName(last_name).ok() ? "-" + last_name : ""));
+      const std::string shown = Shown(lost_and_found_.path + "/" + name);
+      request_.report({shown, "nameless", shown + " has no path in the store"});
+      KVFS_RETURN_IF_ERROR(WriteInode(source, {ino, record.home()}, name, &lost_and_found_));
     }
     return Status::Ok();
   }
@@ -407,9 +391,11 @@ Result<ExportCounts> Export(const ExportRequest& request) {
   if (key == nullptr) {
     KVFS_ASSIGN_OR_RETURN(key, LoadEncryptionKey(request.encryption));
   }
-  const std::string command = ProgramName() + " export";
-  KVFS_ASSIGN_OR_RETURN(auto store, OfflineStore::Open(request.data_directory, key, command, env,
-                                                       request.memory_bytes));
+  const node::NodeOptions options = OfflineOptions(key, ProgramName() + " export");
+  node::NodeOptions of_shared = options;
+  of_shared.memory_bytes = request.memory_bytes.value_or(options.memory_bytes);
+  KVFS_ASSIGN_OR_RETURN(
+      auto store, fs::OfflineStore::Open(request.data_directory, of_shared, env, BlockingWaiter()));
   if (request.read_chunk) {
     store->ReadChunksWith(request.read_chunk);
   }
@@ -419,7 +405,7 @@ Result<ExportCounts> Export(const ExportRequest& request) {
   KVFS_ASSIGN_OR_RETURN(const bool has_local, env.files->Exists(local_directory));
   std::optional<ExportSource> local;
   if (has_local) {
-    auto opened = OfflineStore::Open(local_directory, key, command, env);
+    auto opened = fs::OfflineStore::Open(local_directory, options, env, BlockingWaiter());
     if (opened.ok()) {
       local.emplace(std::move(*opened), local_directory, env);
     } else {

@@ -228,7 +228,8 @@ void AddLocalProblems(const admin::LocalStatus& local, Overview* overview) {
   }
   if (!local.own_list_error().empty()) {
     AddProblem("ignore-list", local.own_list_error() + ".",
-               "The last good list stays in force until you correct it.", overview);
+               "Correct it. Until then its other lines hold, and so does its last good version.",
+               overview);
   }
   if (local.stranded() > 0) {
     AddProblem(

@@ -135,8 +135,8 @@ class FolderWalk {
 
   // The mount applies the merged list to each new name. A name that is shared already stays so.
   void ObeyTheirList(const FolderLists& lists) {
-    fs::IgnoreRules merged;
-    merged.shared = fs::ParseIgnoreList(lists.shared_text + "\n" + their_list_);
+    const fs::IgnoreRules merged =
+        fs::IgnoreRules().WithList("", fs::ParseIgnoreList(lists.shared_text + "\n" + their_list_));
     for (const HomeSurvey::Item& item : SurveyHome(folder_, merged).items) {
       if (!HasNamesake(item)) {
         KeepHere(item);

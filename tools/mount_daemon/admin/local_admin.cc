@@ -1,5 +1,7 @@
 #include "tools/mount_daemon/admin/local_admin.h"
 
+#include <ranges>
+
 #include "tools/mount_daemon/admin/filesystem_admin.h"
 
 namespace kvfs::tools {
@@ -62,11 +64,15 @@ Task<Status> LocalAdmin::Move(const admin::LocalRequest* request, admin::LocalMo
 Task<void> LocalAdmin::DescribeList(const admin::LocalRequest* request,
                                     admin::LocalStatus* status) {
   constexpr size_t kMaxListedLines = 100;
-  const auto rules = co_await paths_->GetRules();
-  for (size_t i = 0; i < std::min(rules->shared.errors.size(), kMaxListedLines); ++i) {
-    status->add_list_errors(rules->shared.errors[i]);
+  const auto lists = co_await paths_->lists()->SurveyAll();
+  if (!lists.ok()) {
+    status->add_list_errors("it cannot be read: " + FromErrno(lists.error()).message());
+    co_return;
   }
-  status->set_own_list_error(rules->own_error);
+  for (const std::string& error : lists->shared_errors | std::views::take(kMaxListedLines)) {
+    status->add_list_errors(error);
+  }
+  status->set_own_list_error(lists->own_error);
   if (request->action() == admin::LocalRequest::CLEAN || request->only_stranded()) {
     co_return;
   }

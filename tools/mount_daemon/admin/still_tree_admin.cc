@@ -40,13 +40,25 @@ Task<fs::Errno> StillTreeAdmin::Serve(const admin::StillTreeRequest* request,
                              co_await parts_.copies->TakeMoment(request->path()));
     response->set_moment(moment.tag);
     response->mutable_left_out()->Assign(moment.left_out.begin(), moment.left_out.end());
+    if (const std::lock_guard lock(mutex_); moment.tag != 0 && !moment.stand_ins.empty()) {
+      constexpr size_t kMaxMoments = 256;  // far more backups than run at once
+      stand_ins_[moment.tag] = moment.stand_ins;
+      if (stand_ins_.size() > kMaxMoments) {
+        stand_ins_.erase(stand_ins_.begin());
+      }
+    }
     co_return fs::Errno();
   }
   client::Client* const store = request->is_local() ? parts_.local->client() : parts_.client;
   if (store == nullptr) {
     co_return ENOENT;
   }
-  fs::StillTree tree(store, parts_.env, request->moment());
+  fs::StandIns stand_ins;
+  if (const std::lock_guard lock(mutex_);
+      !request->is_local() && stand_ins_.contains(request->moment())) {
+    stand_ins = stand_ins_.at(request->moment());
+  }
+  fs::StillTree tree(store, parts_.env, request->moment(), &stand_ins);
   const fs::InodeRef ref{.ino = request->ino(), .home = request->home()};
   if (request->action() == Request::FIND) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto entry, co_await tree.Find(request->path()));

@@ -1,6 +1,9 @@
 // What a mounted daemon answers to `kvfs-admin backup`. Borrows its parts. Thread-safe.
 #pragma once
 
+#include <map>
+#include <mutex>
+
 #include "fs/admin/still_tree.h"
 #include "fs/admin/tree_copies.h"
 #include "fs/fuse/caller/id_map.h"
@@ -28,6 +31,8 @@ class StillTreeAdmin final : public ops::AdminHandler {
 
   const Parts parts_;
   const fs::IdMap ids_;
+  std::mutex mutex_;                           // guards the next
+  std::map<int64_t, fs::StandIns> stand_ins_;  // by the tags of their moments
 };
 
 }  // namespace kvfs::tools

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 #include <chrono>
-#include <fstream>
 #include <iostream>
+#include <sstream>
 #include <thread>
 
 #include "kvcore/base/plural.h"
@@ -18,6 +18,7 @@
 #include "tools/admin/connect/every_node.h"
 #include "tools/admin/render/print.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/os/durable_files.h"
 #include "tools/common/os/secrets.h"
 #include "tools/common/os/text_input.h"
 
@@ -140,13 +141,15 @@ Result<int> Force(const AdminFlags& flags, Asker* asker, const admin::ForceRespo
 // directory has no such settings.
 Result<bool> ForgetSeeds(const std::string& data_directory) {
   const std::string path = data_directory + "/mount.conf";
-  std::ifstream file(path);
+  const Result<std::string> text = ReadWholeFile(path);
+  if (text.status().code() == Code::kNotFound) {
+    return false;
+  }
+  KVFS_RETURN_IF_ERROR(text.status());
+  std::istringstream file(*text);
   std::string kept;
   for (std::string line; std::getline(file, line);) {
     kept += Trim(line).starts_with("join") ? "" : line + "\n";
-  }
-  if (!file.eof()) {
-    return false;
   }
   const std::string temporary = path + ".tmp";
   unlink(temporary.c_str());

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "fs/local/local_numbers.h"
+#include "fs/local/spool_name.h"
 #include "fs/model/groups.h"
 #include "fs/model/types.h"
 #include "tools/admin/commands/files/copy_commands.h"
@@ -227,9 +228,28 @@ Result<std::vector<Source::File>> MountSource::ListStored(const File& directory)
   return files;
 }
 
+void MountSource::TakeSpoolOf(File* file) const {
+  const Bytes start = fs::SpoolNameStart(file->ino);
+  const auto spool = shadows_.lower_bound(start);
+  if (spool == shadows_.end() || !spool->first.starts_with(start) || file->entry.size() > 0) {
+    return;
+  }
+  const File& content = spool->second;
+  file->ino = content.ino;
+  file->home = content.home;
+  file->is_local = true;
+  file->entry.set_is_local(true);  // it may be the next version of a local file
+  file->entry.set_size(content.entry.size());
+  *file->entry.mutable_mtime() = content.entry.mtime();
+  *file->entry.mutable_ctime() = content.entry.ctime();
+}
+
 Result<std::vector<Source::File>> MountSource::List(const File& directory) {
   KVFS_RETURN_IF_ERROR(CheckAccess(directory));
   KVFS_ASSIGN_OR_RETURN(std::vector<File> files, ListStored(directory));
+  if (!directory.is_local) {
+    std::ranges::for_each(files, [this](File& file) { TakeSpoolOf(&file); });
+  }
   const auto shadow = shadows_.find(std::to_string(directory.ino));
   if (!directory.is_local && shadow != shadows_.end()) {
     shadow->second.path = directory.path;

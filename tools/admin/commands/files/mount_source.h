@@ -43,6 +43,8 @@ class MountSource final : public Source {
   Status HoldLocalFiles();
   // Lists a directory in its own store, without the paths.
   Result<std::vector<File>> ListStored(const File& directory);
+  // Gives a private file the content that it has in the local store.
+  void TakeSpoolOf(File* file) const;
   Result<admin::StillTreeResponse> AskAbout(const File& file, admin::StillTreeRequest question);
   Status CheckAccess(const File& file) const;
 
