@@ -17,12 +17,13 @@ KVFS_TEST_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev
   python3 tar git sqlite3 attr acl e2fsprogs util-linux procps psmisc iproute2 nftables
   systemd man-db chromium fonts-dejavu-core inotify-tools openssh-client libwrap0
-  dbus-daemon dbus-bin python3-gi python3-dbusmock python3-plyvel faketime
+  dbus-daemon dbus-bin python3-gi python3-dbusmock python3-plyvel faketime libglib2.0-bin
 )
 # What the other tests need.
 KVFS_MORE_TEST_PACKAGES=(
   rsync fio xfsprogs strace dpkg-dev zsh vde-switch vde-wirefilter iputils-ping python3-lmdb
   borgbackup rocksdb-tools restic syncthing notmuch exfat-fuse exfatprogs rclone
+  mariadb-server-core mariadb-client-core
 )
 KVFS_LINT_PACKAGES=(
   libgtest-dev libgmock-dev libsqlite3-dev libacl1-dev

@@ -43,8 +43,8 @@ constexpr char kLocalFooter[] = R"(Example:
   kvfs local clean ~/kvfs/project
 
 New names that match a line of .kvfsignore stay on their machine. The syntax
-is that of .gitignore. Saving a file never changes whether it is shared; take
-and share do.
+is that of .gitignore, and any directory can have one. Saving a file never
+changes whether it is shared; take and share do.
 A .stignore, in the syntax of Syncthing, keeps more on this machine alone.
 
 Exit codes: 0 success, 1 failure, 2 list found errors in an ignore list.)";

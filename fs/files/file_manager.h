@@ -209,6 +209,8 @@ class FileManager {
   // due. The other kinds of job go to `others` first, which returns whether any got on.
   using OtherJobs = std::function<Task<FsResult<bool>>(std::vector<client::WorkItem>)>;
   virtual Task<FsResult<bool>> RunDueWork(OtherJobs others = {}) = 0;
+  // Compacts all overlays at once. A new machine would copy their blocks, also of deleted files.
+  virtual Task<Errno> FoldOverlays() = 0;
   // From now on RunDueWork begins no line, also where it is under way. They stay in the index.
   virtual void InterruptWork() = 0;
 

@@ -90,6 +90,7 @@ class FileManagerImpl final : public FileManager {
   Task<FsResult<bool>> RunDueWork(OtherJobs others) override {
     return work_.Run(std::move(others));
   }
+  Task<Errno> FoldOverlays() override { return compactor_.FoldEveryFile(); }
   void InterruptWork() override { work_.Interrupt(); }
   Task<Errno> PublishAll() override;
   Task<Errno> EndHolds() override { return EndHoldsRestingSince(INT64_MAX); }

@@ -10,7 +10,21 @@ constexpr uint32_t kBlocksPerScan = 256;
 
 }  // namespace
 
-Task<Errno> OverlayCompactor::FoldIdle(InodeRef ref, client::WorkKey key) {
+Task<Errno> OverlayCompactor::FoldEveryFile() {
+  const int64_t last_due = (parts_.clock->WallNanos() / 1000 + parts_.fold_after_micros) / 1000;
+  const auto jobs = co_await parts_.client->DueWork(last_due, UINT32_MAX);
+  KVFS_CO_RETURN_IF_ERROR(ToErrno(jobs.status()));
+  for (const client::WorkItem& job : *jobs) {
+    const std::optional<InodeRef> file = keys::ParseWorkId(job.key.id);
+    if (job.key.kind == static_cast<uint8_t>(keys::WorkKind::kFold) && file.has_value()) {
+      const Errno folded = co_await RunJob(*file, job.key, /*is_forced=*/true);
+      KVFS_CO_RETURN_IF_ERROR(folded);
+    }
+  }
+  co_return Errno();
+}
+
+Task<Errno> OverlayCompactor::RunJob(InodeRef ref, client::WorkKey key, bool is_forced) {
   constexpr int64_t kMicrosPerSecond = 1'000'000;
   client::Txn txn;
   txn.pk = keys::DirectoryPk(ref.home);
@@ -30,7 +44,7 @@ Task<Errno> OverlayCompactor::FoldIdle(InodeRef ref, client::WorkKey key) {
         is_idle = pin->dirty.empty() &&
                   written + parts_.fold_after_micros <= parts_.clock->WallNanos() / 1000;
       }
-      if (is_idle) {
+      if (is_idle || is_forced) {
         const Errno folded = co_await FoldAll(pin.get());
         if (!folded.ok()) {
           co_return folded;

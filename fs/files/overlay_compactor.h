@@ -22,13 +22,18 @@ class OverlayCompactor {
   explicit OverlayCompactor(const Parts& parts) : parts_(parts) {}
 
   // Runs the job `key`: compacts the file if it has been idle, and otherwise postpones the job.
-  Task<Errno> FoldIdle(InodeRef ref, client::WorkKey key);
+  Task<Errno> FoldIdle(InodeRef ref, client::WorkKey key) {
+    return RunJob(ref, std::move(key), /*is_forced=*/false);
+  }
+  // Runs all such jobs, also of files that are not idle.
+  Task<Errno> FoldEveryFile();
   // Precedes a shared mount's change of a file, which a standalone mount may have left with an
   // overlay. In a conflict, each side would remove blocks that the other's version needs.
   // REQUIRES: state->publishing held.
   Task<Errno> FoldIfShared(FileState* state);
 
  private:
+  Task<Errno> RunJob(InodeRef ref, client::WorkKey key, bool is_forced);
   Task<Errno> FoldAll(FileState* state);
 
   const Parts parts_;

@@ -53,7 +53,7 @@ inline constexpr auto kKinds = std::to_array<Kind>({
      "@(iamglass|flintlock|*.glass|v*.tmp|changes*)"},
     // MariaDB. Its subdirectories are named after the user's databases.
     {{"ibdata1", "aria_log_control"},
-     {"aria_log_control", "ibdata1"},
+     {"ddl_recovery.log", "aria_log_control", "ibdata1"},
      "aria_log_control",
      true,
      "ib_logfile0",

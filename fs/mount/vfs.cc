@@ -29,6 +29,7 @@ LockOptions LockOptionsOf(const VfsOptions& options) {
 
 constexpr env::JobKind kFileWorkJob{"file-work", "reclaim deleted files or resolve conflicts"};
 constexpr env::JobKind kHoldOrphansJob{"hold-orphans", "keep deleted files that are still open"};
+constexpr env::JobKind kOverlaysJob{"fold-overlays", "merge small overwrites into their files"};
 constexpr env::JobKind kAbandonedJob{"close-abandoned",
                                      "finish the files that were open when the mount last ended"};
 constexpr env::JobKind kUnitsJob{"units", "settle databases that another machine has opened"};
@@ -176,6 +177,10 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     const Status started = co_await on_demand_->Start();
     KVFS_CO_RETURN_IF_ERROR(ToErrno(started));
   }
+  if (store_.local_replica != nullptr && store_.local_replica->has_tree() && !is_read_only_member()) {
+    const Errno folded = co_await files_->FoldOverlays();
+    env::Job(options_.jobs, kOverlaysJob).Report(ToJobStatus(folded), 0);
+  }
   if (policy_.has_other_writers) {
     if (store_.change_feed != nullptr) {
       store_.change_feed->SetChangeListener(
@@ -197,6 +202,7 @@ Task<Errno> VfsImpl::Start(Credentials owner) {
     client::LocalReplica::BaseFinder finder =
         std::bind_front(&FileManager::FindBases, files_.get());
     co_await replica->SetBaseFinder(std::move(finder));
+    replica->SetOpenFiles([this](Ino ino) { return files_->IsOpen(ino); });
   }
   co_return 0;
 }
@@ -214,6 +220,7 @@ Task<Errno> VfsImpl::Stop() {
   if (client::LocalReplica* const replica = store_.local_replica) {
     client::LocalReplica::BaseFinder none;
     co_await replica->SetBaseFinder(std::move(none));
+    replica->SetOpenFiles({});
     co_await on_demand_->Stop();
   }
   announcing_.Stop();

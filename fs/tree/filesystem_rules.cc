@@ -254,6 +254,43 @@ Result<client::TreeEffects> FilesystemRules::RestoreBytes(const client::ChunkRef
   return workspace.Finish();
 }
 
+Result<std::vector<client::ChunkRef>> FilesystemRules::FilesChangedBy(ByteView facts) const {
+  KVFS_ASSIGN_OR_RETURN(const pb::FactChanges changes, ParseFacts(facts));
+  std::vector<client::ChunkRef> files;
+  for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
+    if (inode.ino() != inode.home()) {
+      files.push_back({.home = inode.home(), .ino = inode.ino()});
+    }
+  }
+  return files;
+}
+
+Result<std::optional<client::HybridTime>> FilesystemRules::DeletionTime(
+    const client::ChunkRef& file, client::TreeReader* tree) const {
+  derive::Workspace workspace(tree);
+  const std::optional<client::HybridTime> time =
+      derive::DeletionTime({.ino = file.ino, .home = file.home}, &workspace);
+  KVFS_RETURN_IF_ERROR(workspace.Finish().status());
+  return time;
+}
+
+Result<client::Withholding> FilesystemRules::WithholdDeleted(const client::ChunkRef& file,
+                                                             client::TreeReader* tree) const {
+  KVFS_ASSIGN_OR_RETURN(const SipHashKey name_key, tree->NameKey());
+  derive::Workspace workspace(tree);
+  derive::Deriver deriver(&workspace, name_key);
+  derive::Node* const node = workspace.Get({.ino = file.ino, .home = file.home});
+  client::Withholding withholding{.effects = {},
+                                  .plain_prefixes = derive::KeptVersionsOf(node->facts)};
+  derive::WithholdDeleted(node, &deriver);
+  deriver.Render();
+  if (clock_ != nullptr) {
+    derive::ShowArrivalTimes(std::nullopt, &workspace);
+  }
+  KVFS_ASSIGN_OR_RETURN(withholding.effects, workspace.Finish());
+  return withholding;
+}
+
 bool FilesystemRules::IsObsoleteItem(ByteView pk, ByteView ck) const {
   return keys::HomeOfPk(pk).has_value() && ck == keys::Moves();
 }

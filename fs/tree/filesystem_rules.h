@@ -38,6 +38,11 @@ class FilesystemRules : public client::TreeRules {
   std::optional<client::ChunkRef> FileOfBytes(ByteView pk, ByteView ck) const override;
   Result<bool> LacksBytes(const client::ChunkRef& file, client::TreeReader* tree) const override;
   Result<Bytes> InlineBytes(const client::ChunkRef& file, client::TreeReader* tree) const override;
+  Result<std::vector<client::ChunkRef>> FilesChangedBy(ByteView facts) const override;
+  Result<std::optional<client::HybridTime>> DeletionTime(const client::ChunkRef& file,
+                                                         client::TreeReader* tree) const override;
+  Result<client::Withholding> WithholdDeleted(const client::ChunkRef& file,
+                                              client::TreeReader* tree) const override;
   Result<client::TreeEffects> RestoreBytes(const client::ChunkRef& file, ByteView supplied,
                                            client::TreeReader* tree) const override;
   bool IsObsoleteItem(ByteView pk, ByteView ck) const override;

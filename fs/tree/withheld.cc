@@ -1,6 +1,7 @@
 #include "fs/tree/withheld.h"
 
 #include <algorithm>
+#include <cassert>
 
 #include "fs/model/inode_store.h"
 #include "fs/model/keys.h"
@@ -123,6 +124,53 @@ bool WithholdAbsent(pb::FactChanges* changes, Workspace* workspace) {
     }
   }
   return has_withheld;
+}
+
+// ---- Deletions that arrive late ----
+
+std::optional<client::HybridTime> DeletionTime(InodeRef ref, Workspace* workspace) {
+  const InodeFacts& file = workspace->Get(ref)->facts;
+  const std::optional<Bytes>& item = workspace->ItemBefore(ItemOf(ref.home, keys::Inode(ref.ino)));
+  if (!item.has_value()) {
+    return file.own.empty() ? std::optional<client::HybridTime>(0) : std::nullopt;
+  }
+  const Result<pb::Inode> record = DecodeInode(*item);
+  if (!record.ok() || record->nlink() > 0 || WantsName(file)) {
+    return std::nullopt;
+  }
+  // A machine can set its clock back, but not the stamps of the contents that it deletes.
+  client::HybridTime time = record->ctime().set_at();
+  for (const pb::Fact* content : ValuesOf(file.own, pb::Fact::CONTENT)) {
+    if (!IsDeletedContent(file, *content)) {
+      return std::nullopt;
+    }
+    time = std::max(time, StampOf(*content).time);
+  }
+  return time;
+}
+
+void WithholdDeleted(Node* file, Deriver* deriver) {
+  for (pb::Fact& fact : file->facts.own) {
+    if (IsContentWithBytes(fact)) {
+      assert(IsDeletedContent(file->facts, fact));
+      Withhold(&fact);
+      deriver->Refresh(file);
+    }
+  }
+}
+
+std::vector<client::ItemKey> KeptVersionsOf(const InodeFacts& file) {
+  std::set<Ino> owners{file.ref.ino};
+  for (const pb::Fact* content : ValuesOf(file.own, pb::Fact::CONTENT)) {
+    if (content->record().has_ancestry()) {
+      owners.insert(content->record().ancestry().origin());
+    }
+  }
+  std::vector<client::ItemKey> prefixes;
+  for (const Ino owner : owners) {
+    prefixes.emplace_back(keys::DirectoryPk(file.ref.home), keys::AncestorPrefix(owner));
+  }
+  return prefixes;
 }
 
 // ---- Coming back ----

@@ -36,6 +36,13 @@ class WithholdingFilter final : public client::CopyFilter {
 // does not have. Returns whether there were any.
 bool WithholdAbsent(pb::FactChanges* changes, Workspace* workspace);
 
+// As in client::TreeRules.
+std::optional<client::HybridTime> DeletionTime(InodeRef ref, Workspace* workspace);
+// Withholds the bytes of a deleted file that this machine has already.
+void WithholdDeleted(Node* file, Deriver* deriver);
+// Returns the prefixes of the items with its earlier versions.
+std::vector<client::ItemKey> KeptVersionsOf(const InodeFacts& file);
+
 // Returns the contents of a file that have inline bytes here.
 pb::PartRow ContentsWithBytes(const InodeFacts& file);
 // Gives the file those bytes of `supplied` that it lacks.

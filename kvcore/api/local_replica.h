@@ -58,6 +58,9 @@ class LocalReplica {
   // that only the difference is sent. An empty one ends the calls.
   using BaseFinder = std::function<Task<std::vector<ChunkDrop>>(ChunkRef)>;
   virtual Task<void> SetBaseFinder(BaseFinder finder) = 0;
+  // Sets the function that tells whether a program has the file open, so that its bytes have to
+  // stay. It must not wait. An empty one ends the calls.
+  virtual void SetOpenFiles(std::function<bool(uint64_t ino)> is_open) = 0;
   // Whether this mount has made the inode, and no other machine has confirmed that.
   virtual bool HasNeverLeft(uint64_t ino) = 0;
   // Whether a content that no item shows may need the reference.

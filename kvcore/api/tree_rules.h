@@ -69,6 +69,12 @@ struct TreeEffects {
   bool is_unfinished = false;  // the items are not to be read until ApplyNextPart() has ended
 };
 
+// What takes the inline bytes of a deleted file out of a tree.
+struct Withholding {
+  TreeEffects effects;
+  std::vector<ItemKey> plain_prefixes;  // of the items that have to pass a CopyFilter
+};
+
 struct Translation {
   Bytes facts;  // for the record; empty if the commit changes none
   TreeEffects effects;
@@ -158,6 +164,13 @@ class TreeRules {
   // Returns the effects of taking those of them that the file lacks.
   virtual Result<TreeEffects> RestoreBytes(const ChunkRef& file, ByteView supplied,
                                            TreeReader* tree) const = 0;
+  // Returns the inode and home of each file that a record changes.
+  virtual Result<std::vector<ChunkRef>> FilesChangedBy(ByteView facts) const = 0;
+  // Returns when the file was deleted, 0 if it is forgotten, and nullopt if it lives.
+  virtual Result<std::optional<HybridTime>> DeletionTime(const ChunkRef& file,
+                                                         TreeReader* tree) const = 0;
+  // REQUIRES: the file has a DeletionTime().
+  virtual Result<Withholding> WithholdDeleted(const ChunkRef& file, TreeReader* tree) const = 0;
 
   // ---- Converting ----
   // Whether the item or job served only the trunk and its resolver.

@@ -41,6 +41,9 @@ class JournalReplica final : public client::LocalReplica {
   Task<void> SetBaseFinder(BaseFinder finder) override {
     return replicator_->server()->SetBaseFinder(std::move(finder));
   }
+  void SetOpenFiles(std::function<bool(uint64_t ino)> is_open) override {
+    replicator_->late_deletions()->SetOpenFiles(std::move(is_open));
+  }
   bool HasNeverLeft(uint64_t ino) override { return unsent_->Contains(ino); }
   Result<bool> IsKeptUnseen(const client::ChunkDrop& reference) override;
   bool HasChunk(const client::ChunkId& id) override;

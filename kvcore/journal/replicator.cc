@@ -186,7 +186,8 @@ Task<void> Replicator::Close() {
   changed_.Close();
   co_await vaults_->Close();  // first, since the other jobs may be waiting for a vault
   // In this order, since the connector starts the cache's job and the streams.
-  const std::array jobs{&connector_, cache_.keeper()->job(), pruner_.job(), &upkeep_};
+  const std::array jobs{&connector_, cache_.keeper()->job(), pruner_.job(), &upkeep_,
+                        late_deletions_.job()};
   for (env::BackgroundJob* const job : jobs) {
     co_await job->Stop();
   }
@@ -287,6 +288,7 @@ Task<env::PassResult> Replicator::RunUpkeep() {
   progress_.CheckContent();
   const Result<bool> dropped = co_await drops_.Process();
   env::Job(parts_.jobs, kDropJob).ReportPass(dropped, kMaintainMicros);
+  late_deletions_.Check(/*has_dropped=*/!dropped.ok() || *dropped);
   if (CanCatchUp()) {  // the next pass would begin without a pause
     (void)co_await shared_.Sleep(kMaintainMicros / 4);
   }
@@ -331,6 +333,7 @@ void Replicator::OnLayoutChanged() {
 
 void Replicator::SetRoster(Roster roster) {
   assert(!roster.removed.contains(parts_.self) && "a removed machine keeps working alone");
+  journal_.SetJoinedAt(roster.JoinedAt(parts_.self));
   if (members_.SetRoster(std::move(roster))) {
     OnLayoutChanged();
     if (is_started_) {

@@ -13,6 +13,7 @@
 #include "kvcore/env/random.h"
 #include "kvcore/journal/cache/thin_cache.h"
 #include "kvcore/journal/content/drop_queue.h"
+#include "kvcore/journal/content/late_deletions.h"
 #include "kvcore/journal/state/job_index.h"
 #include "kvcore/journal/state/lag.h"
 #include "kvcore/journal/state/lock_turns.h"
@@ -121,6 +122,7 @@ class Replicator {
   const ReferenceKeeper& keeper() const { return keeper_; }
   const DropQueue& drops() const { return drops_; }
   InlineFetcher* inline_fetcher() { return &inline_fetcher_; }
+  LateDeletions* late_deletions() { return &late_deletions_; }
   Trunk* trunk() { return &trunk_; }
   JournalStream* stream() { return &stream_; }
   RecordServer* server() { return &server_; }
@@ -228,6 +230,7 @@ class Replicator {
   InlineFetcher inline_fetcher_{shared_, [this] { return NewActor(); }};
   ReferenceKeeper keeper_{shared_, &chunk_fetcher_, &inline_fetcher_};
   DropQueue drops_{shared_, &keeper_, cache_.full_members()};
+  LateDeletions late_deletions_{shared_, [this] { return NewActor(); }};
   Throttle throttle_;
   LagMeter lag_{shared_};
   JobIndex job_index_{shared_};

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -80,6 +81,10 @@ class LocalStore {
   virtual Result<Space> GetSpace() = 0;
   // Hurries the release of deleted values, and waits for it until `bytes` are available.
   virtual Task<void> Reclaim(uint64_t /*bytes*/) { co_return; }
+  // Erases deleted and replaced values from the disk. It costs up to a rewrite of the store.
+  virtual Task<Status> EraseGarbage(std::function<bool()> /*is_cancelled*/) {
+    co_return Status::Ok();
+  }
 };
 
 }  // namespace kvfs::replication

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 #include <vector>
 
 #include "kvcore/env/async_mutex.h"
@@ -60,6 +61,8 @@ class TreeHistory {
   // and the second if they are not, so that no earlier state can be read.
   virtual Status Reload() = 0;
   virtual Status Reset() = 0;
+  // Erases the files with these inodes from all earlier states, and frees their chunks.
+  virtual Task<Status> Forget(std::set<uint64_t> files) = 0;
   // Says that other machines' changes do not fit on the disk.
   virtual void NoteFullDisk() = 0;
 

@@ -3,6 +3,7 @@
 import json
 import os
 import stat
+import time
 from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
@@ -10,9 +11,25 @@ import harness
 import test_joining
 from cluster_harness import wait_for
 from joined_machines import eventually
+from real_programs import holds
 
 SIZES = {"inline": 2000, "chunks": 200_000, "tree": 1_500_000}
 SAMPLE = 24
+
+
+class FirstInvitation(test_joining.Household):
+    def test_small_overwrite_of_a_deleted_file_stays_behind(self):
+        secret = os.urandom(16).hex()
+        for name, text in (("deleted", secret), ("kept", "still here")):
+            Path(self.path(1, name)).write_bytes(os.urandom(1 << 20))
+            with open(self.path(1, name), "r+b", 0) as file:
+                os.pwrite(file.fileno(), text.encode(), 300_000)
+        token = self.invite()
+        os.unlink(self.path(1, "deleted"))
+        self.join(2, token)
+        self.assertIn(b"still here", Path(self.path(2, "kept")).read_bytes())
+        self.lose(2)
+        self.assertFalse(holds(self.data(2), secret))
 
 
 class DeletedBefore(test_joining.Household):
@@ -118,6 +135,53 @@ class DeletedBefore(test_joining.Household):
         self.assert_reads(2, self.kept)
         self.mount(1)
         self.converge()
+        self.assert_tablet_stores(self.kept)
+
+    def join_before_the_deletion_arrives(self):
+        """The laptop invites the tablet, and knows nothing of the desktop's deletions."""
+        names = self.write_with_history("secret")
+        self.sync(1, 2)
+        self.network.partition([2, 3], [1])
+        names += self.write_with_history("unsent")
+        self.delete(names)
+        self.join(3, self.invite(inviter=2))
+        eventually(lambda: self.assertLessEqual({"secret-inline", "secret-tree"}, self.stored_on_tablet()))
+
+    def test_deletion_that_arrives_after_the_join_erases_the_bytes(self):
+        self.join_before_the_deletion_arrives()
+        Path(self.path(3, "own")).write_text("the tablet's history keeps this")
+        time.sleep(1.5)  # history takes a moment after a pause
+        os.unlink(self.path(3, "own"))
+        self.converge()
+        self.assert_reads(3, self.kept)
+        eventually(lambda: self.assertEqual(self.stored_on_tablet(), set(self.kept)), 20)
+        self.assert_tablet_stores(self.kept)
+        self.assertNotIn("secret", self.kvfs(3, "history", self.path(3)).stdout)
+        self.assertIn("keeps this", self.kvfs(3, "history", "--print", self.path(3, "own")).stdout)
+        self.admin(3, "fsck")
+
+    def test_late_deletion_spares_a_file_while_it_is_open(self):
+        self.join_before_the_deletion_arrives()
+        edited, closed = (open(self.path(3, name), "r+b", 0) for name in ("secret-tree", "secret-inline"))
+        with edited, closed:
+            self.converge()
+            eventually(lambda: self.assertNotIn("secret-chunks", self.stored_on_tablet()), 20)
+            self.assertTrue(closed.read() == self.written["secret-inline"])
+            edited.write(b"work")
+        revived = {"secret-tree": b"work" + self.written["secret-tree"][4:]}
+        for machine in (1, 3):
+            self.assert_reads(machine, self.kept | revived)
+        eventually(lambda: self.assertNotIn("secret-inline", self.stored_on_tablet()), 30)
+
+    def test_member_that_becomes_thin_hands_no_deleted_file_over(self):
+        names = self.write_files("secret")
+        self.sync(1, 2)
+        self.lose(2)
+        self.delete(names)
+        self.join(3, self.invite())
+        self.assert_tablet_stores(self.kept)
+        self.kvfs(1, "cache", "--size", "32M", self.path(1))
+        eventually(lambda: self.kvfs(1, "evict", self.path(1)))
         self.assert_tablet_stores(self.kept)
 
     def test_absent_member_brings_a_file_back(self):

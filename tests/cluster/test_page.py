@@ -334,6 +334,15 @@ class Guards(unittest.TestCase):
         self.assertEqual(server.post("run/remove", path=folder, value="--all").status, 400)
         self.assertEqual(server.post("run/umount", path=folder).status, 400)
 
+    def test_link_that_appears_as_the_command_starts_leads_to_no_other_folder(self):
+        """The commands run as the page runs them once it has checked their path."""
+        (folder / "swapped").symlink_to(machines.path(1))
+        self.addCleanup((folder / "swapped").unlink)
+        for path, code in ((folder, 0), (folder / "swapped", 1)):
+            done = machines.run(2, "env", f"KVFS_ONLY_STORE={machines.data(2)}", "kvfs", "history", f"{path}/",
+                                code=code)
+        self.assertIn("another folder", done.stderr)
+
     def test_download_is_not_held_in_memory(self):
         with open(folder / "sparse", "wb") as file:
             file.truncate(96 << 20)

@@ -182,17 +182,19 @@ class PrivateFiles(unittest.TestCase):
         eventually((self.there / "a").stat)
         self.assertEqual((self.there / "a").read_text(), "a\n")
 
-    def test_flushed_content_survives_the_daemon(self):
+    def test_flushed_content_survives_the_daemon_and_stays_at_home(self):
+        """It may have been meant for an ignored name."""
         content = os.urandom(300_000)
         file, name = self.make_temporary(content)
-        number = os.fstat(file.fileno()).st_ino
         os.close(os.dup(file.fileno()))
         self.crash_while_open(file)
         self.machines.remount(1)
         self.assertTrue((self.here / name).read_bytes() == content)
-        self.assertEqual((self.here / name).stat().st_ino, number)
-        self.assert_arrives(name, content)
         self.assertEqual(sorted(os.listdir(self.here)), sorted(["key", name]))
+        self.machines.converge()
+        self.assertEqual(os.listdir(self.there), [])
+        self.on(1, f"kvfs local share {name}")
+        self.assert_arrives(name, content)
 
     def test_export_after_a_crash_has_the_held_content(self):
         content = os.urandom(300_000)

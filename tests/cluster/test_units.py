@@ -8,6 +8,7 @@ import signal
 import subprocess
 import tempfile
 import unittest
+from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
@@ -262,6 +263,48 @@ class Xapian(AnyUnit, unittest.TestCase):
     def use_copy(self, machine, path):
         self.machines.shell(machine, "", f"rm -r {self.UNIT}; mv {path} {self.UNIT}")
         return self.use(machine, "db")
+
+
+class DatabaseServer(AnyUnit):
+    """Starting a server changes its files, and so counts as work."""
+
+    def test_later_work_wins_on_the_machine_that_worked_before(self):
+        with self.machines.apart():
+            self.use(1, "db", "first")
+            self.use(2, "db", "two")
+            self.use(1, "db", "last")
+        self.assert_sides({"first", "last"}, {"two"})
+
+
+class MariaDb(DatabaseServer, unittest.TestCase):
+    """Each word gets a table, so that two sides change different files."""
+
+    USE = """use() {
+        socket=$PWD/../socket; [ -e $1 ] || mkdir $1
+        mariadbd --no-defaults --user=root --datadir=$PWD/$1 --socket=$socket --pid-file=$socket.pid \\
+            --skip-networking --skip-grant-tables --innodb-log-file-size=4M \\
+            --innodb-buffer-pool-size=16M > $socket.log 2>&1 &
+        ask() { mariadb --no-defaults -N -S $socket -e "$1"; }
+        until ask 'do 1' 2> /dev/null; do kill -0 $! || { cat $socket.log; exit 1; }; sleep 0.1; done
+        ask 'create database if not exists s'
+        [ -z "$2" ] || ask "create table s.t$2 select '$2' as word"
+        for table in $(ask 'show tables from s'); do ask "select word from s.$table"; done
+        kill $!; wait $!; }"""
+
+
+POSTGRESQL = next(Path("/usr/lib/postgresql").glob("*/bin"), None)
+
+
+# Debian's package starts a server, so packaging/check does not install it.
+@unittest.skipUnless(POSTGRESQL, "needs PostgreSQL")
+class PostgreSql(DatabaseServer, unittest.TestCase):
+    USE = f"""use() {{
+        run() {{ setpriv --reuid=65534 --regid=65534 --clear-groups {POSTGRESQL}/"$@"; }}
+        [ -e $1 ] || {{ mkdir $1; chown 65534:65534 $1; run initdb -N --wal-segsize=1 $1 > /dev/null 2>&1; }}
+        {{ [ -z "$2" ] || echo "create table t$2 as select 1;"
+          echo "select tablename from pg_tables where schemaname = 'public';"
+        }} | run postgres --single -F -D $1 postgres 2>&1 | sed -n 's/.*tablename = "t\\(.*\\)".*/\\1/p'
+    }}"""
 
 
 def has_reftables() -> bool:

@@ -1,5 +1,6 @@
 """Other machines see a file as its writer has finished it."""
 
+import contextlib
 import fcntl
 import os
 import subprocess
@@ -13,9 +14,11 @@ from joined_machines import JoinedMachines, eventually
 
 
 class SteadyWriter:
-    """Overwrites a file, and goes on writing until the end of the `with` block."""
+    """Overwrites a file, and goes on writing until the end of the `with` block: as fast as a download, or
+    as slowly as a log."""
 
-    def __init__(self, path, mode="wb"):
+    def __init__(self, path, mode="wb", is_slow=False):
+        self.piece = b"new" * (1 if is_slow else 20_000)
         self.times = [time.monotonic()]
         self.file = path.open(mode, buffering=0)
         self.stop = threading.Event()
@@ -23,12 +26,14 @@ class SteadyWriter:
 
     def write(self):
         while not self.stop.wait(0.05):
-            self.file.write(b"new")
+            self.file.write(self.piece)
             self.times.append(time.monotonic())
 
     def may_have_paused(self):
         times = [*self.times, time.monotonic()]
-        return any(later - earlier > 2 for earlier, later in zip(times, times[1:]))
+        pieces = (1 << 20) // len(self.piece) + 1  # so many must come within 5 s
+        return (any(later - earlier > 2 for earlier, later in zip(times, times[1:]))
+                or any(later - earlier > 4 for earlier, later in zip(times, times[pieces:])))
 
     def __enter__(self):
         self.file.write(b"new")
@@ -141,22 +146,23 @@ class TwoMachines(unittest.TestCase):
         self.assertRegex(copies[0], b"^(new)+$")
         self.assertEqual(copies[1], copies[0])
 
-    def test_backup_and_vault_have_what_the_other_machine_shows(self):
+    def test_backup_has_what_this_machine_shows_and_a_vault_what_the_other_does(self):
         self.here.write_bytes(b"old")
         self.assert_arrives(b"old")
         top = self.machines.base
         (top / "disk").mkdir()
         self.machines.shell(1, "", f"kvfs vault add --phrase-file {top}/phrase {top}/disk/vault .")
-        with SteadyWriter(self.here) as writer:
+        with SteadyWriter(self.here) as writer, SteadyWriter(self.machines.path(1, "recording")):
             self.machines.shell(1, "", f"kvfs-admin backup . {top}/backup; kvfs vault check .; mkdir later;"
                                 f"kvfs recover {top}/disk/vault {top}/recovered < {top}/phrase")
             harness.wait_for("the later change", self.machines.path(2, "later").exists)
             shown = self.there.read_bytes()
             has_paused = writer.may_have_paused()  # as on a busy machine
         self.machines.shell(1, "", f"kvfs-admin restore {top}/backup {top}/restored")
-        copies = [shown, *((top / name / "f").read_bytes() for name in ("restored", "recovered"))]
+        for name in ("f", "recording"):
+            self.assertRegex((top / "restored" / name).read_bytes(), b"^(new)+$")
         if not has_paused:
-            self.assertEqual(copies, [b"old"] * 3)
+            self.assertEqual([shown, (top / "recovered" / "f").read_bytes()], [b"old"] * 2)
 
     def test_file_that_is_not_emptied_shows_as_it_is_written(self):
         self.here.write_bytes(b"old")
@@ -165,8 +171,38 @@ class TwoMachines(unittest.TestCase):
             eventually(lambda: self.assertRegex(self.there.read_bytes(), b"^(new)+$"))
 
     def test_new_file_shows_while_it_grows_slowly(self):
-        with SteadyWriter(self.here):
+        with SteadyWriter(self.here, is_slow=True):
             eventually(lambda: self.assertRegex(self.there.read_bytes(), b"^(new)+$"))
+
+    def test_log_of_a_second_run_shows_while_it_grows_slowly(self):
+        self.here.write_bytes(b"old")
+        self.assert_arrives(b"old")
+        with SteadyWriter(self.here, is_slow=True):
+            eventually(lambda: self.assertRegex(self.there.read_bytes(), b"^(new)+$"))
+
+    def test_new_file_for_appending_shows_as_it_is_written(self):
+        with SteadyWriter(self.here, "ab"):
+            eventually(lambda: self.assertRegex(self.there.read_bytes(), b"^(new)+$"), 20)
+
+    def test_edit_of_a_file_that_the_other_machine_has_deleted_or_replaced_is_kept(self):
+        scripts = {"deleted": "rm $f", "replaced": "echo theirs > $f~; mv $f~ $f"}
+        modes = ("r+b", "ab", "wb")
+        names = [f"{fate}-{mode}" for fate in scripts for mode in modes]
+        self.machines.shell(1, "", f"echo base | tee {' '.join(names)}")
+        with contextlib.ExitStack() as stack:
+            with self.machines.apart():
+                files = {name: stack.enter_context(self.machines.path(1, name).open(name.split("-")[1], 0))
+                         for name in names}
+                for name in names:
+                    self.machines.shell(2, "", f"f={name}; {scripts[name.split('-')[0]]}")
+            for name, file in files.items():
+                file.write(f"work in {name}".encode())
+                os.fsync(file.fileno())
+        self.machines.converge()
+        for machine in self.machines.all:
+            contents = b"\n".join(path.read_bytes() for path in self.machines.path(machine).iterdir())
+            self.assertEqual([name for name in names if f"work in {name}".encode() not in contents], [])
+            self.assertEqual(contents.count(b"theirs"), len(modes))
 
     def test_next_holder_of_a_lock_reads_what_was_written_under_it(self):
         self.here.write_bytes(b"old")

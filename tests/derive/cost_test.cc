@@ -65,5 +65,21 @@ TEST(Cost, OneLinkOfManyCostsAsMuchAsOneOfFew) {
   machine.ExpectSound();
 }
 
+TEST(Cost, RemovingADirectoryCostsTheSameAtAnyDepth) {
+  const auto reads_of_removal = [](int depth) {
+    Machine machine(1, nullptr, kUnchecked);
+    std::string path;
+    for (int level = 0; level < depth; ++level) {
+      machine->Mkdir(path += "/d");
+    }
+    Machine other(2, &machine, kUnchecked);
+    machine->Rmdir(path);
+    const uint64_t before = other.reads();
+    other.ReceiveAllOf(machine);
+    return other.reads() - before;
+  };
+  EXPECT_LE(reads_of_removal(200), reads_of_removal(10));
+}
+
 }  // namespace
 }  // namespace kvfs::fs::derive

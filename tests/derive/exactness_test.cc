@@ -107,7 +107,8 @@ TEST_F(WithCopy, KeepingBothEndsTheConflictOnAllMachines) {
 // A file with a descriptor.
 class Descriptor {
  public:
-  Descriptor(Machine& machine, const std::string& name, int flags) : vfs_(machine.vfs()) {
+  Descriptor(Machine& machine, const std::string& name, int flags)
+      : vfs_(machine.vfs()), options_{.append = (flags & O_APPEND) != 0} {
     const auto file = vfs_.Await(vfs_->CreateFile(kRootIno, name, 0644, O_RDWR | flags, vfs_.who));
     ino_ = file->attr.ino;
     handle_ = file->open.handle;
@@ -115,13 +116,14 @@ class Descriptor {
   ~Descriptor() { (void)vfs_.Await(vfs_->Release(ino_, handle_)); }
 
   int Write(uint64_t offset, const Bytes& text) {
-    const auto written = vfs_.Await(vfs_->Write(ino_, handle_, offset, text));
+    const auto written = vfs_.Await(vfs_->Write(ino_, handle_, offset, text, options_));
     return written.ok() ? vfs_.Await(vfs_->Flush(ino_, handle_)).value() : written.error().value();
   }
   Bytes Read() { return vfs_.ReadHandle(ino_, handle_); }
 
  private:
   testing::TestVfs& vfs_;
+  const WriteOptions options_;
   Ino ino_ = 0;
   uint64_t handle_ = 0;
 };

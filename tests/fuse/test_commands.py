@@ -261,6 +261,48 @@ class Commands(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertFalse(harness.is_mounted(self.mnt))
 
+    def test_huge_file_of_settings_is_refused(self):
+        self.assertMounted(self.mount())
+        self.umount()
+        with open(os.path.join(self.data, "mount.conf"), "w") as file:
+            file.truncate(2 << 30)
+        self.assertRefused(self.mount(), "mount.conf", "4 MiB")
+
+    def test_ordinary_user_gets_no_setuid_file_from_a_backup_or_an_export(self):
+        self.assertMounted(self.mount())
+        run(f"echo text > {self.mnt}/tool; chmod 6755 {self.mnt}/tool")
+        home = os.path.join(self.base, "home")
+        os.mkdir(home)
+        run([harness.binary("kvfs-admin"), "backup", self.mnt, f"{home}/backup"])
+        self.umount()
+        run(f"cp -r {self.data} {home}/data; chown -R 65534:65534 {home}")
+        for command, source in (("restore", "backup"), ("export", "data")):
+            run([harness.binary("kvfs-admin"), command, f"{home}/{source}", f"{home}/{command}"],
+                user=65534, group=65534, extra_groups=[])
+            self.assertEqual(oct(os.stat(f"{home}/{command}/tool").st_mode), oct(0o100755))
+
+    def test_restore_syncs_before_it_reports_success(self):
+        if not shutil.which("strace"):
+            self.skipTest("no strace")
+        self.assertMounted(self.mount())
+        run(f"echo text > {self.mnt}/file")
+        backup, target = (os.path.join(self.base, name) for name in ("backup", "target"))
+        run([harness.binary("kvfs-admin"), "backup", self.mnt, backup])
+        done = run(["strace", "-f", "-o", "/dev/null", "-e", "inject=syncfs:error=EIO",
+                    harness.binary("kvfs-admin"), "restore", backup, target], check=False)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("Input/output error", done.stdout)
+
+    def test_umount_refuses_if_it_cannot_ask_for_unstored_writes(self):
+        if not shutil.which("strace"):
+            self.skipTest("no strace")
+        self.assertMounted(self.mount())
+        done = run(["strace", "-f", "-o", "/dev/null", "-e", "inject=connect:error=ENOBUFS",
+                    harness.binary("kvfs"), "umount", self.mnt], check=False)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("stays mounted", done.stdout)
+        self.assertTrue(harness.is_mounted(self.mnt))
+
     # ---- kvfs-admin ----
 
     def fill(self):

@@ -135,6 +135,7 @@ class TestTree : public fs::OpenFiles {
 
   // OpenFiles
   Task<env::AsyncMutex::Guard> HoldOpens(fs::Ino) override { co_return env::AsyncMutex::Guard(); }
+  std::shared_ptr<void> BeginRemoval(fs::Ino /*ino*/) override { return nullptr; }
   bool IsOpen(fs::Ino ino) const override { return open.contains(ino); }
   bool IsKnown(fs::Ino ino) const override { return known.contains(ino); }
 

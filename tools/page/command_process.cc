@@ -13,6 +13,8 @@
 #include <csignal>
 #include <utility>
 
+#include "tools/admin/connect/ask.h"
+#include "tools/admin/connect/locate.h"
 #include "tools/admin/render/latin1_json.h"
 #include "tools/common/os/paths.h"
 
@@ -30,8 +32,13 @@ std::vector<char*> PointersTo(std::vector<std::string>* words) {
   return pointers;
 }
 
-std::vector<std::string> CommandEnvironment() {
+Result<std::vector<std::string>> CommandEnvironment(const FolderPath& target) {
   std::vector<std::string> variables{std::string(kLatin1JsonVariable) + "=1"};
+  // No other machine can replace a mount point, and commands on it may look at the other folders.
+  if (target.path() != target.folder()) {
+    KVFS_ASSIGN_OR_RETURN(const std::string store, StoreOfFile(target.folder()));
+    variables.push_back(std::string(kOnlyStoreVariable) + "=" + store);
+  }
   for (char** variable = environ; *variable != nullptr; ++variable) {
     variables.emplace_back(*variable);
   }
@@ -41,7 +48,8 @@ std::vector<std::string> CommandEnvironment() {
 }  // namespace
 
 Result<std::unique_ptr<CommandProcess>> CommandProcess::Start(const std::string& program,
-                                                              std::vector<std::string> arguments) {
+                                                              std::vector<std::string> arguments,
+                                                              const FolderPath& target) {
   using env::posix::UniqueFd;
   // A file in memory, since a second pipe could fill up while the first is read.
   UniqueFd messages(memfd_create("kvfs-messages", MFD_CLOEXEC));
@@ -52,7 +60,7 @@ Result<std::unique_ptr<CommandProcess>> CommandProcess::Start(const std::string&
   UniqueFd read_end(ends[0]);
   const UniqueFd write_end(ends[1]);
   arguments.insert(arguments.begin(), program);
-  std::vector<std::string> variables = CommandEnvironment();
+  KVFS_ASSIGN_OR_RETURN(std::vector<std::string> variables, CommandEnvironment(target));
 
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);

@@ -10,13 +10,16 @@
 
 #include "kvcore/base/status.h"
 #include "kvcore/env/posix/unique_fd.h"
+#include "tools/page/folder_path.h"
 
 namespace kvfs::tools {
 
 class CommandProcess {
  public:
+  // The command can reach only the folder of `target`.
   static Result<std::unique_ptr<CommandProcess>> Start(const std::string& program,
-                                                       std::vector<std::string> arguments);
+                                                       std::vector<std::string> arguments,
+                                                       const FolderPath& target);
   CommandProcess(const CommandProcess&) = delete;
   CommandProcess& operator=(const CommandProcess&) = delete;
   // Kills the process unless Wait() has been called.

@@ -47,7 +47,7 @@ Result<PieceSource> PastContent(const std::string& program, const FolderPath& fi
                                 const std::string& time) {
   KVFS_ASSIGN_OR_RETURN(
       const std::shared_ptr<CommandProcess> process,
-      CommandProcess::Start(program, {"history", file.path(), "--print", "--at=" + time}));
+      CommandProcess::Start(program, {"history", file.path(), "--print", "--at=" + time}, file));
   return PieceSource([process]() -> Result<std::string> {
     KVFS_ASSIGN_OR_RETURN(std::string piece, process->Read());
     if (piece.empty() && process->Wait() != kExitOk) {

@@ -55,8 +55,10 @@ HttpAnswer FailureAnswer(const Status& failure) {
 }
 
 // Answers with `exit_code`, `messages`, and the output as `json` or `text`.
-Result<HttpAnswer> RunToEnd(const std::string& program, const PageCommand& command) {
-  KVFS_ASSIGN_OR_RETURN(const auto process, CommandProcess::Start(program, command.arguments));
+Result<HttpAnswer> RunToEnd(const std::string& program, const PageCommand& command,
+                            const FolderPath& target) {
+  KVFS_ASSIGN_OR_RETURN(const auto process,
+                        CommandProcess::Start(program, command.arguments, target));
   std::string output;
   while (true) {
     KVFS_ASSIGN_OR_RETURN(const std::string piece, process->Read());
@@ -96,7 +98,7 @@ Result<HttpAnswer> RunAnswer(const std::string& program, const std::string& name
                                    " is a symbolic link, which the page does not follow");
   }
   target.Close();  // a first invitation has to remount the folder
-  return RunToEnd(program, command);
+  return RunToEnd(program, command, target);
 }
 
 }  // namespace

@@ -214,6 +214,17 @@ Task<Result<env::AsyncMutex::Guard>> Collector::Settle() {
   co_return std::move(guard);
 }
 
+Task<Status> Collector::Forget(std::set<Ino> files) {
+  const auto guard = co_await mutex_.Lock();
+  ++sweep_;
+  log_->NoteErased();  // first, so that a name which comes back meanwhile gets a new row
+  KVFS_CO_RETURN_IF_ERROR(PurgeFiles(rows_, files));
+  log_->NoteErased();
+  const Status swept = co_await RunSweep();  // which counts again
+  KVFS_CO_RETURN_IF_ERROR(swept);
+  co_return co_await ReleaseChunks();
+}
+
 Task<Status> Collector::RunPurges() {
   KVFS_CO_ASSIGN_OR_RETURN(const auto orders, ReadPurgeOrders(host_->store, log_->clock().Now()));
   Writes done;

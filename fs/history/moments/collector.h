@@ -25,6 +25,8 @@ class Collector {
   // Carries out the purges, and erases the rows that no moment sees. No moment goes while the guard
   // lives.
   Task<Result<env::AsyncMutex::Guard>> Settle();
+  // As in TreeHistory.
+  Task<Status> Forget(std::set<Ino> files);
   // Frees garbage or one round of the oldest moments, so that so many bytes fit. Returns false if
   // they fit amply, or if the history cannot help; else the caller looks at the space again.
   Task<Result<bool>> MakeRoom(uint64_t bytes);

@@ -413,6 +413,7 @@ Status MomentLog::DropAll() {
 void MomentLog::NoteErased() {
   const std::lock_guard lock(mutex_);
   state_.set_garbage_bytes(state_.garbage_bytes() + 1);
+  is_current_ = knows_changes_ = false;  // `changed_` may list those rows
 }
 
 Status MomentLog::NoteSwept(const std::vector<pb::Moment>& before, uint64_t garbage_bytes,

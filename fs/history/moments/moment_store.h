@@ -17,6 +17,9 @@ class MomentStore final : public replication::TreeHistory {
                                       const replication::TreeChange& change) override;
   Status Reload() override;
   Status Reset() override;
+  Task<Status> Forget(std::set<uint64_t> files) override {
+    return collector_.Forget(std::move(files));
+  }
   void NoteFullDisk() override { collector_.NoteFullDisk(); }
   Task<Result<Bytes>> Serve(Bytes request, int64_t joined_wall_micros) override;
   bool IsChange(ByteView request) const override;

@@ -1,6 +1,7 @@
 #include "fs/history/moments/version_walk.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 
 #include "fs/history/entries/items.h"
@@ -21,6 +22,39 @@ std::optional<pb::Inode> LastRecord(const std::vector<Row>& rows) {
     }
   }
   return std::nullopt;
+}
+
+constexpr size_t kErasuresPerBatch = 4096;
+
+// Without its row, a moment would show the next file of that name, which did not exist yet. So the
+// row says that the name was absent, unless the next one says the same.
+Status PurgeEntry(const Rows& table, ByteView key, const std::vector<Row>& rows,
+                  const std::set<Ino>& files, Writes* writes) {
+  const auto is_purged = [&files](const Row& row) {
+    const Result<pb::Dentry> named = DecodeDentry(row.saved.value_or(pb::SavedItem()).value());
+    return row.saved.has_value() && named.ok() && files.contains(named->ino());
+  };
+  if (std::ranges::none_of(rows, is_purged)) {
+    return Status::Ok();
+  }
+  const Subject entry = ParseSubject(key);
+  KVFS_ASSIGN_OR_RETURN(const auto present, table.At(entry.home, entry.ck, kPresent));
+  bool is_next_absent = !present.has_value();
+  for (const Row& row : rows | std::views::reverse) {
+    const bool is_absent = !row.saved.has_value() || is_purged(row);
+    if (is_absent && is_next_absent) {
+      writes->push_back(replication::WriteOf(RowKey(Bytes(key), row.tag), std::nullopt));
+    } else if (is_absent && row.saved.has_value()) {
+      pb::SavedItem absence = *row.saved;
+      absence.clear_value();
+      absence.set_cause(pb::HistoryEntry::NAMED);
+      absence.set_was_absent(true);
+      writes->push_back(
+          replication::WriteOf(RowKey(Bytes(key), row.tag), absence.SerializeAsString()));
+    }
+    is_next_absent = is_absent;
+  }
+  return Status::Ok();
 }
 
 void EraseRows(ByteView subject, const std::vector<Row>& rows, int64_t until, Writes* writes) {
@@ -173,7 +207,6 @@ Status VersionWalk::VisitName(Ino directory, const Bytes& ck, Place place) {
 // Absences go too, or a rewind would take one for the truth about an earlier time. The rows of
 // entries and records go last, so that an interrupted purge finds the rest again.
 Status Purge(const Rows* rows, const pb::MomentPath& path) {
-  constexpr size_t kErasuresPerBatch = 4096;
   std::map<Ino, int64_t> files;  // until when
   std::set<Bytes> tables;
   std::vector<std::pair<Bytes, int64_t>> subjects;
@@ -211,6 +244,28 @@ Status Purge(const Rows* rows, const pb::MomentPath& path) {
     KVFS_ASSIGN_OR_RETURN(const std::vector<Row> all, rows->Of(subject));
     EraseRows(subject, all, until, &writes);
     KVFS_RETURN_IF_ERROR(flush(kErasuresPerBatch));
+  }
+  return flush(1);
+}
+
+Status PurgeFiles(const Rows* rows, const std::set<Ino>& files) {
+  Writes writes;
+  const auto flush = [&](size_t at_least) {
+    return writes.size() < at_least ? Status::Ok()
+                                    : rows->store()->Apply(std::exchange(writes, {}), {}).status();
+  };
+  const auto purge = [&](ByteView key, const std::vector<Row>& all) -> Result<bool> {
+    if (const Subject subject = ParseSubject(key); subject.is_entry()) {
+      KVFS_RETURN_IF_ERROR(PurgeEntry(*rows, key, all, files, &writes));
+    } else if (files.contains(subject.owner)) {
+      EraseRows(key, all, kPresent, &writes);
+    }
+    KVFS_RETURN_IF_ERROR(flush(kErasuresPerBatch));
+    return true;
+  };
+  for (const Table table : {Table::kItem, Table::kChunk}) {
+    const Bytes begin = PrefixOf(table);
+    KVFS_RETURN_IF_ERROR(rows->Visit(begin, keys::PrefixEnd(begin), purge).status());
   }
   return flush(1);
 }

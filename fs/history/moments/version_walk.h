@@ -66,5 +66,7 @@ class VersionWalk {
 
 // Erases the rows of a path and of everything below it, up to the path's `until_tag`.
 Status Purge(const Rows* rows, const pb::MomentPath& path);
+// Changes the rows so that no moment has these files, under any name.
+Status PurgeFiles(const Rows* rows, const std::set<Ino>& files);
 
 }  // namespace kvfs::fs::moments

@@ -47,6 +47,9 @@ class MerkleStore final : public replication::LocalStore {
   }
   Result<Space> GetSpace() override { return store_->GetSpace(); }
   Task<void> Reclaim(uint64_t bytes) override { return store_->Reclaim(bytes); }
+  Task<Status> EraseGarbage(std::function<bool()> is_cancelled) override {
+    return store_->EraseGarbage(std::move(is_cancelled));
+  }
 
  private:
   struct Partition;

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -144,6 +145,9 @@ class Db {
   virtual Task<Status> Checkpoint(const std::string& directory) = 0;
   // Flushes and compacts until nothing is left to do: for tests, benchmarks and `gc`.
   virtual Task<Status> CompactAll() = 0;
+  // The same, until no file has a value that was deleted or replaced before the latest write and
+  // that no reader sees. Fails with kUnavailable once `is_cancelled` returns true.
+  virtual Task<Status> EraseGarbage(std::function<bool()> is_cancelled) = 0;
   // Reads and verifies every byte of every live file; the first damage found, file and offset
   // named.
   Task<Status> Verify();

@@ -82,7 +82,7 @@ Result<bool> DbImpl::PickBlobWork() {
         versions_.blobs().at(victim).live_bytes <= options_.reserve_bytes / 4 * 3;
     // When everything is to be collected, compactions first: they make more of it.
     const double least = (compact_all_ > 0 || scavenges) && compactions_.empty()
-                             ? kLeastGarbage
+                             ? (erasures_ > 0 ? 0 : kLeastGarbage)
                              : options_.blob_garbage_ratio;
     const bool room = !space_short_ || compactions_.empty();
     if (!room || !(worst >= least || (much && worst > kLeastGarbage))) {

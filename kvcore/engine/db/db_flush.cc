@@ -154,7 +154,7 @@ void DbImpl::RetireLog(const std::shared_ptr<MemLog>& memlog) {
   }
   const uint64_t number = memlog->log->log_number();
   const uint64_t size = memlog->log->FileBytes();
-  if (spare_logs_.size() < kSpareLogs && size <= 2 * options_.memtable_bytes) {
+  if (erasures_ == 0 && spare_logs_.size() < kSpareLogs && size <= 2 * options_.memtable_bytes) {
     spare_logs_.emplace_back(number, size);
   } else {
     versions_.obsolete_files()->Count({FileKind::kLog, number}, size);

@@ -82,7 +82,8 @@ class DbImpl final : public Db {
 
   // db_maintenance.cc
   Task<Status> Checkpoint(const std::string& directory) override;
-  Task<Status> CompactAll() override;
+  Task<Status> CompactAll() override { return CompactUnless(nullptr); }
+  Task<Status> EraseGarbage(std::function<bool()> is_cancelled) override;
   Task<Result<VerifiedFiles>> VerifyFiles(uint64_t first_file, uint64_t budget_bytes) override;
   void ReleaseMemory() override;
   Stats GetStats() const override;
@@ -176,6 +177,7 @@ class DbImpl final : public Db {
   // db_flush.cc
   void FlushTask();
   Status FlushOldest(const std::shared_ptr<MemLog>& memlog);
+  Task<Status> CompactUnless(std::function<bool()> is_cancelled);  // may be empty
   void RetireLog(const std::shared_ptr<MemLog>& memlog);  // [mutex_] keeps it as a spare
   Status FlushMemtable();                                 // rotates, if there is anything in it
 
@@ -247,6 +249,7 @@ class DbImpl final : public Db {
   bool tidying_ = false;       // [mutex_] what has begun is not put off
   bool shed_hidden_ = false;   // [mutex_] however little deletes hide
   int compact_all_ = 0;        // [mutex_] callers of CompactAll
+  int erasures_ = 0;           // [mutex_] callers of EraseGarbage
   uint64_t debt_bytes_ = 0;    // [mutex_] of the version, for the write delay
   // Set with mutex_, with the view: no memtable waits for its flush and nothing for compaction, so
   // that no writer has to wait.

@@ -136,7 +136,25 @@ Result<env::SpaceInfo> DbImpl::GetSpace() const {
   return space_.Space(own, promised);
 }
 
-Task<Status> DbImpl::CompactAll() {
+Task<Status> DbImpl::EraseGarbage(std::function<bool()> is_cancelled) {
+  {
+    const std::lock_guard lock(mutex_);
+    ++erasures_;
+    for (const auto& [number, size] : std::exchange(spare_logs_, {})) {
+      versions_.obsolete_files()->Count({FileKind::kLog, number}, size);
+      versions_.obsolete_files()->Add({FileKind::kLog, number});
+    }
+  }
+  blobs_.CloseCurrent();  // only a finished file is rewritten
+  const Status status = co_await CompactUnless(std::move(is_cancelled));
+  deleter_.Hurry();
+  const std::lock_guard lock(mutex_);
+  --erasures_;
+  co_return status;
+}
+
+Task<Status> DbImpl::CompactUnless(std::function<bool()> is_cancelled) {
+  const auto must_end = [&is_cancelled] { return is_cancelled != nullptr && is_cancelled(); };
   if (options_.read_only) {
     co_return Status::ReadOnly("the store is open read-only");
   }
@@ -154,13 +172,17 @@ Task<Status> DbImpl::CompactAll() {
       if (status.ok() && retry_armed_) {
         status = Status::NoSpace("the disk is full");
       }
+      if (status.ok() && must_end()) {
+        status = Status::Unavailable("the compaction was cancelled");
+      }
       if (!status.ok() || !Busy()) {
         break;
       }
       Schedule();
     }
-    co_await waiters_.Wait(&mutex_,
-                           [this] { return !background_error_.ok() || retry_armed_ || !Busy(); });
+    co_await waiters_.Wait(&mutex_, [this, &must_end] {
+      return !background_error_.ok() || retry_armed_ || !Busy() || must_end();
+    });
   }
   const std::lock_guard lock(mutex_);
   --compact_all_;

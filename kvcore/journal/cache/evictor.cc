@@ -164,6 +164,14 @@ Task<Result<uint64_t>> Evictor::Evict(const std::vector<File>* files, uint64_t b
   uint64_t chosen = 0;
   uint64_t evicted = 0;
   for (const File& file : *files) {
+    if (chosen >= bytes) {
+      break;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const bool is_hidden,
+                             parts_.full->IsHiddenFromAny({.home = file.home, .ino = file.ino}));
+    if (is_hidden) {
+      continue;  // its drops free it
+    }
     for (CacheIndex::Cursor cursor(shared_.journal->store(), file);
          cursor.HasMore() && chosen < bytes;) {
       KVFS_CO_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
@@ -214,7 +222,14 @@ Result<std::set<Evictor::File>> Evictor::SharersOf(const std::vector<File>& file
 Task<Status> Evictor::HandBack() {
   for (CacheIndex::Cursor cursor(shared_.journal->store()); cursor.HasMore();) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto entries, cursor.Next());
-    const Status confirmed = co_await parts_.full->HandOver(ChunksOf(entries));
+    std::vector<client::ChunkDrop> chunks;
+    for (const client::ChunkDrop& chunk : ChunksOf(entries)) {
+      KVFS_CO_ASSIGN_OR_RETURN(const bool is_hidden, parts_.full->IsHiddenFromAny(chunk.ref));
+      if (!is_hidden) {
+        chunks.push_back(chunk);
+      }
+    }
+    const Status confirmed = co_await parts_.full->HandOver(std::move(chunks));
     KVFS_CO_RETURN_IF_ERROR(confirmed);
   }
   co_return Status::Ok();

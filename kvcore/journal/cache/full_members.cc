@@ -221,6 +221,18 @@ Result<bool> FullMembers::IsKnownAsDropped(const client::ChunkDrop& chunk) const
   });
 }
 
+Result<bool> FullMembers::IsHiddenFromAny(const client::ChunkRef& file) const {
+  KVFS_ASSIGN_OR_RETURN(const auto deleted_at, shared_.journal->tree()->DeletionTime(file));
+  if (deleted_at.value_or(0) == 0) {
+    return false;
+  }
+  const auto members = shared_.members->Get();
+  return std::ranges::any_of(members->content.homes, [&](env::NodeId node) {
+    return node != shared_.self() &&
+           versioning::MillisOf(*deleted_at) < members->roster.JoinedAt(node);
+  });
+}
+
 // A full member can have a record without its chunks, so it must confirm each reference. That
 // includes a dropped one: the member never fetches it, but an absent one may still build on it.
 Task<Status> FullMembers::HandOver(std::vector<client::ChunkDrop> chunks) {

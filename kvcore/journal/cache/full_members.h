@@ -27,6 +27,8 @@ class FullMembers {
   // Makes the references durable on two full members, or on one if only one takes them. Sends the
   // bytes that they lack. Fails like Read() if this node lacks them too.
   Task<Status> Confirm(const Puts* puts);
+  // Whether the file was deleted before a full member joined, so that it must not be handed over.
+  Result<bool> IsHiddenFromAny(const client::ChunkRef& file) const;
   // Confirms those of the references that this node holds, so that it may give them up.
   Task<Status> HandOver(std::vector<client::ChunkDrop> chunks);
 

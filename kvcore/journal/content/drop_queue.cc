@@ -85,6 +85,14 @@ Task<Status> DropQueue::HandOverOnlyCopies(std::vector<Due>* due) {
   if (!shared_.caches() || absent_.empty()) {
     co_return Status::Ok();
   }
+  // A chunk that must not be handed over waits until its drop is settled.
+  std::erase_if(*due, [this](const Due& one) {
+    if (!MayBeOnlyCopy(one.drop)) {
+      return false;
+    }
+    const Result<bool> is_hidden = full_->IsHiddenFromAny(RefOf(one.drop.reference()));
+    return is_hidden.ok() && *is_hidden;  // DropLocked() reads the same, and reports an error
+  });
   const auto doubtful = std::ranges::stable_partition(
       *due, [this](const Due& one) { return !MayBeOnlyCopy(one.drop); });
   if (doubtful.empty() || full_->Reachable().empty()) {  // the return of one starts a new pass

@@ -41,6 +41,7 @@ Status CheckEntry(ByteView key, ByteView value) {
       return CheckBaseRow(pb::BaseKey(), value);
     case Table::kBaseState:
       return CheckBaseRow(pb::BaseState(), value);
+    case Table::kLateFile:
     case Table::kLateSeal:
     case Table::kSalvage:
     case Table::kTreeRow:

@@ -445,12 +445,17 @@ Task<Result<bool>> Journal::Apply(const pb::Record* record, MissingChunks missin
   if (!Has(copied_, dot)) {
     KVFS_CO_ASSIGN_OR_RETURN(plan, tree_.PlanRecord(*record));
   }
+  const bool is_late = !Has(copied_, dot) && IsBeforeJoin(record->time());
+  if (is_late) {
+    KVFS_CO_RETURN_IF_ERROR(ListLateFiles(*record, &writes));
+  }
   std::ranges::move(writes, std::back_inserter(plan.writes));
   KVFS_CO_RETURN_IF_ERROR(Store(*record, &chunks, &plan, {}, {.follows_at_once = follows_at_once}));
   if (CoversAll(extent_.applied, copied_)) {
     state_.CatchUpWithTree();
   }
   missing_count_ += lacks_chunks ? 1 : 0;
+  late_count_ += is_late ? 1 : 0;
   parts_.on_items(plan, record->session(), own);
   if (is_unfinished()) {
     const Status finished = co_await FinishLocked();

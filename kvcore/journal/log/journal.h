@@ -150,6 +150,9 @@ class Journal {
   uint64_t part_count() const { return part_count_; }  // of such records, since the start
   // Applies the rest of that record, after a restart or a failure. Each new record does so first.
   Task<Status> FinishRecord();
+  // Gives the tree the effects of all records and commits, but for the held files. Requires the
+  // write lock.
+  Task<Status> CompleteTree();
   // False from DiscardTree() to AdoptTree(), also across a restart. No record is added meanwhile.
   bool has_tree() const { return state_.has_tree(); }
   // Whether the journal also has all records that the tree holds.
@@ -163,6 +166,13 @@ class Journal {
   Task<Result<bool>> TrimIfCopied(pb::Record* record);
   // Stores a peer's TreeStore::InlineBytes(), as far as the file lacks them. `id` is new.
   Task<Status> RestoreBytes(client::ChunkRef file, Bytes supplied, uint64_t id);
+  // From now on, Apply() lists the files that earlier records change in Table::kLateFile.
+  void SetJoinedAt(int64_t millis) { joined_millis_ = millis; }
+  bool IsBeforeJoin(client::HybridTime time) const;
+  uint64_t late_count() const { return late_count_; }  // of such records, since the start
+  // Withholds the inline bytes of a deleted file, past history. Follows CompleteTree(). `id` is
+  // new.
+  Status WithholdBytes(const client::ChunkRef& file, uint64_t id);
   // Whether the tree may lack the content of a file that a record here has kept alive. No chunk
   // may be dropped meanwhile.
   bool has_salvage() const { return has_salvage_; }
@@ -250,9 +260,6 @@ class Journal {
   Status StoreFollowUp(pb::Record record, TreePlan plan, const Bytes& row);
   // The same as FinishRecord(). Requires the write lock.
   Task<Status> FinishLocked();
-  // Gives the tree the effects of all records and commits, but for the held files. Requires the
-  // write lock.
-  Task<Status> CompleteTree();
   // Sets who has written the record.
   void NoteAuthor(const pb::Record& record, replication::TreeChange* change) const;
   // Call it after each change of the tree.
@@ -260,6 +267,7 @@ class Journal {
   const Frontier& StatedBy(uint64_t actor) const;
   void NoteDependencies(const pb::Record& record);
   Status LoadStrongKeys();
+  Status ListLateFiles(const pb::Record& record, Writes* writes) const;
   // Keeps the salvage for all stored records. A peer may have them, and yet lack their files.
   Status KeepSalvage();
   // Handles the first salvage from `*key` on, and sets `*key` to its key. Clears has_salvage() if
@@ -290,6 +298,8 @@ class Journal {
   JournalState state_;
   std::atomic<uint64_t> drop_count_{0};
   std::atomic<uint64_t> missing_count_{0};
+  std::atomic<int64_t> joined_millis_{0};
+  std::atomic<uint64_t> late_count_{0};
 
   const TreeStore tree_;
   std::atomic<bool> may_have_strong_keys_{false};

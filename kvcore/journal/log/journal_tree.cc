@@ -168,6 +168,34 @@ Task<Status> Journal::RestoreBytes(client::ChunkRef file, Bytes supplied, uint64
   co_return Status::Ok();
 }
 
+bool Journal::IsBeforeJoin(client::HybridTime time) const {
+  return versioning::MillisOf(time) < joined_millis_;
+}
+
+Status Journal::ListLateFiles(const pb::Record& record, Writes* writes) const {
+  KVFS_ASSIGN_OR_RETURN(const auto files, parts_.rules->FilesChangedBy(record.facts()));
+  for (const client::ChunkRef& file : files) {
+    writes->push_back(replication::WriteOf(FileKey(Table::kLateFile, file), Bytes()));
+  }
+  return Status::Ok();
+}
+
+Status Journal::WithholdBytes(const client::ChunkRef& file, uint64_t id) {
+  assert(burst_.empty() && "whatever changes the tree seals first");
+  const client::RecordId as{{id, 1}, parts_.hybrid_clock->Now(parts_.clock->WallNanos())};
+  KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanWithholding(file, as));
+  if (plan.writes.empty()) {
+    return Status::Ok();
+  }
+  {
+    const std::unique_lock lock(tree_mutex_);
+    KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+    NotePlan(plan);
+  }
+  parts_.on_items(plan, 0, nullptr);
+  return Status::Ok();
+}
+
 // ---- Salvage ----
 
 // The peer may have forgotten a file that an unsettled record of this node still uses, so its facts

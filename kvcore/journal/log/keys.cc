@@ -31,9 +31,14 @@ Bytes RecordKey(const Dot& dot) {
 }
 
 // The birth directory comes first, so that the drops of one directory are adjacent.
+Bytes FileKey(Table table, const replication::ChunkRef& file) {
+  Bytes key = NumberKey(table, file.home);
+  PutBigEndian64(&key, file.ino);
+  return key;
+}
+
 Bytes ReferenceKey(Table table, const replication::ChunkId& id, const replication::ChunkRef& ref) {
-  Bytes key = NumberKey(table, ref.home);
-  PutBigEndian64(&key, ref.ino);
+  Bytes key = FileKey(table, ref);
   key.push_back(static_cast<char>(ref.level));
   PutBigEndian64(&key, ref.position);
   key.append(AsBytes(id));

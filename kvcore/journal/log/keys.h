@@ -12,6 +12,7 @@ namespace kvfs::journal {
 enum class Table : char {
   kHeldDrop = 'D',    // reference, chunk -> pb::Reference that a held file has dropped
   kHeldFile = 'H',    // birth directory, inode -> pb::Record with the items of a held file
+  kLateFile = 'L',    // birth directory, inode -> how far LateDeletions has come with the file
   kHeldPut = 'P',     // reference, chunk -> pb::Reference that a held file has put
   kLateSeal = 'S',    // the two dots of a LateSeal -> the facts of its record
   kHead = 'a',        // actor -> its last record here
@@ -68,6 +69,8 @@ Bytes NumberKey(Table table, uint64_t number);
 // For the tables whose keys begin with a pk.
 Bytes PkKey(Table table, ByteView pk);
 
+// For the tables whose keys begin with a file.
+Bytes FileKey(Table table, const replication::ChunkRef& file);
 Bytes RecordKey(const Dot& dot);
 // For the tables whose keys are a chunk reference.
 Bytes ReferenceKey(Table table, const replication::ChunkId& id, const replication::ChunkRef& ref);

@@ -203,6 +203,12 @@ Result<bool> TreeStore::IsDeletedData(const client::ChunkRef& ref) const {
   return chunks.empty();
 }
 
+Result<std::optional<client::HybridTime>> TreeStore::DeletionTime(
+    const client::ChunkRef& file) const {
+  Reader reader(this);
+  return rules_->DeletionTime(file, &reader);
+}
+
 Result<std::optional<client::Item>> TreeStore::Get(ByteView pk, ByteView ck) const {
   KVFS_ASSIGN_OR_RETURN(VersionedValue value, Read(pk, ck));
   return value.siblings.empty() ? std::nullopt : std::optional(ToItem(ck, std::move(value)));
@@ -434,6 +440,28 @@ Result<TreePlan> TreeStore::PlanRestore(const client::ChunkRef& file, ByteView s
   KVFS_ASSIGN_OR_RETURN(client::TreeEffects effects, rules_->RestoreBytes(file, supplied, &reader));
   effects.contents.clear();  // the file has its job already
   return PlanEffects(std::move(effects), id, {});
+}
+
+Result<TreePlan> TreeStore::PlanWithholding(const client::ChunkRef& file,
+                                            const client::RecordId& id) const {
+  Reader reader(this);
+  KVFS_ASSIGN_OR_RETURN(client::Withholding withholding, rules_->WithholdDeleted(file, &reader));
+  TreePlan plan = PlanEffects(std::move(withholding.effects), id, id.dot);
+  const std::unique_ptr<client::CopyFilter> filter = rules_->NewCopyFilter();
+  for (const client::ItemKey& prefix : withholding.plain_prefixes) {
+    KVFS_ASSIGN_OR_RETURN(
+        client::ScanPage page,
+        Scan(prefix.pk, prefix.ck, replication::PrefixEnd(prefix.ck), UINT32_MAX));
+    for (client::Item& item : page.items) {
+      for (Sibling& sibling : item.siblings) {  // the dots stay, so that erasures still meet them
+        KVFS_ASSIGN_OR_RETURN(std::optional<Bytes> value,
+                              filter->FilterItem(prefix.pk, item.ck, std::move(sibling.value)));
+        sibling.value = std::move(value).value_or(Bytes());
+      }
+      PlanPlainItem(prefix.pk, item.ck, std::move(item.siblings), &plan);
+    }
+  }
+  return plan;
 }
 
 Result<TreePlan> TreeStore::Plan(const pb::Record& record, client::TreeEffects effects,

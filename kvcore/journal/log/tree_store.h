@@ -62,6 +62,7 @@ class TreeStore {
   Result<Bytes> InlineBytes(const client::ChunkRef& file) const;
   // Whether the reference is to data of a file that is deleted, or has no chunks any more.
   Result<bool> IsDeletedData(const client::ChunkRef& ref) const;
+  Result<std::optional<client::HybridTime>> DeletionTime(const client::ChunkRef& file) const;
 
   // These two are for a record that came with a copy of the tree.
   // Takes the inline bytes out of it that the tree does not have.
@@ -103,6 +104,8 @@ class TreeStore {
   // Plans to store a peer's InlineBytes(). `id` is new.
   Result<TreePlan> PlanRestore(const client::ChunkRef& file, ByteView supplied,
                                const client::RecordId& id) const;
+  // Plans to take the inline bytes and the kept versions of a deleted file out. `id` is new.
+  Result<TreePlan> PlanWithholding(const client::ChunkRef& file, const client::RecordId& id) const;
   // Plans a change of the base, as in TreeRules::Import(). `id` is new.
   Result<TreePlan> PlanImport(const std::vector<client::ItemKey>& changed,
                               const client::OldItems& before, const client::OldItems& after,

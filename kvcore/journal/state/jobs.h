@@ -27,6 +27,8 @@ inline constexpr env::JobKind kConvertJob{"journal-convert",
                                           "convert the store for local-first sync"};
 inline constexpr env::JobKind kRetireJob{"journal-retire", "delete what the conversion has left"};
 inline constexpr env::JobKind kDropJob{"journal-drop", "free replaced content"};
+inline constexpr env::JobKind kEraseJob{"journal-erase",
+                                        "erase files that were deleted before it joined"};
 inline constexpr env::JobKind kEvictJob{"cache-evict", "keep the cache within its size"};
 inline constexpr env::JobKind kSaveJob{"journal-save", "save the progress of the other nodes"};
 

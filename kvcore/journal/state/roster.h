@@ -24,11 +24,16 @@ struct Roster {
   std::map<env::NodeId, int64_t> removed;
   // The nodes from which nothing is accepted but requests and their progress, also removed ones.
   std::set<env::NodeId> read_only;
+  std::map<env::NodeId, int64_t> joined;  // when each was first let in, in the same unit as above
 
   bool IsReadOnly(env::NodeId node) const { return read_only.contains(node); }
   Storage StorageOf(env::NodeId node) const {
     const auto found = listed.find(node);
     return found == listed.end() ? Storage::kUnlisted : found->second;
+  }
+  int64_t JoinedAt(env::NodeId node) const {
+    const auto found = joined.find(node);
+    return found == joined.end() ? 0 : found->second;
   }
   bool operator==(const Roster&) const = default;
 };

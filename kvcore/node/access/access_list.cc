@@ -330,6 +330,7 @@ journal::Roster AccessList::ToRoster() const {
     }
     if (grant.storage != journal::Storage::kUnlisted) {
       roster.listed[grant.node] = grant.storage;
+      roster.joined[grant.node] = static_cast<int64_t>(grant.first_stamp);
     }
   }
   for (const Grant& grant : Leaving()) {

@@ -36,6 +36,9 @@ class EngineLocalStore final : public replication::LocalStore {
   std::unique_ptr<replication::StoreIterator> Scan(ByteView begin, ByteView end) override;
   Result<Space> GetSpace() override;
   Task<void> Reclaim(uint64_t bytes) override { return db_->Reclaim(bytes); }
+  Task<Status> EraseGarbage(std::function<bool()> is_cancelled) override {
+    return db_->EraseGarbage(std::move(is_cancelled));
+  }
 
   // Returns the first damage that a read has met in the engine's tables. Damaged large values do
   // not count.

@@ -202,7 +202,7 @@ TEST_F(FullDiskInAHold, OtherMachinesKeepTheOldVersionUntilTheWritesAreStored) {
   const Bytes content = test::Noise(kMiB, 1);
   auto& disk = nodes_.world().machine(kA).files();
   ASSERT_TRUE(WriteUntilFull(*file, content) == content);
-  disk.SetCapacity(disk.UsedBytes());
+  disk.SetCapacity(0);  // another program takes whatever the store gives up of its reserve
   Sleep(60 * kSecond);  // a pause that would end the hold
   ASSERT_GT(vfs()->DirtyBytes(file->attr.ino), 0U);
   EXPECT_TRUE(IsWriteBackFailing());

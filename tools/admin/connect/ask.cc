@@ -1,6 +1,7 @@
 #include "tools/admin/connect/ask.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "kvcore/base/protocol.h"
@@ -73,6 +74,10 @@ class PeerAsker final : public Asker {
 
 Result<ops::AdminResponse> Ask(const std::string& data_directory,
                                const ops::AdminRequest& request) {
+  if (const char* const only = secure_getenv(kOnlyStoreVariable);
+      only != nullptr && only != data_directory) {
+    return Status::InvalidArgument("the path has just come to lead to another folder; look again");
+  }
   const Result<Socket> socket = ConnectInDirectory(data_directory);
   if (!socket.ok()) {
     return socket.error().code() == Code::kNotFound ? NoDaemonError(data_directory)

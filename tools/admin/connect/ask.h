@@ -12,6 +12,10 @@
 
 namespace kvfs::tools {
 
+// `kvfs ui` sets this environment variable to the data directory of the folder that it has checked.
+// Ask() then refuses any other, to which a new symbolic link may have led the command.
+inline constexpr char kOnlyStoreVariable[] = "KVFS_ONLY_STORE";
+
 // Sends the request to the daemon of the data directory and waits for the answer. kNotFound if no
 // daemon serves it; the daemon's own error if it has one.
 Result<ops::AdminResponse> Ask(const std::string& data_directory, const ops::AdminRequest& request);
