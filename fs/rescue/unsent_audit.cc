@@ -125,6 +125,11 @@ void UnsentAudit::AddRecord(const journal::pb::Record& record) {
   actor.last = record.counter();
   actor.millis = versioning::MillisOf(record.time());
   const bool is_unsent = record.counter() > known;
+  if (is_unsent) {  // a lost table may have had all that told of an earlier actor
+    for (const replication::pb::BranchCount& earlier : record.deps()) {
+      heads_[earlier.actor()] = std::max(heads_[earlier.actor()], earlier.count());
+    }
+  }
   for (const journal::pb::Reference& put : record.puts()) {
     if (is_unsent && put.is_new()) {
       findings_.new_chunks.emplace(journal::IdOf(put), put.ref().ino());

@@ -4,9 +4,9 @@
 #include <map>
 
 #include "kvcore/engine/blob/blob_cache.h"
-#include "kvcore/engine/db/db.h"
 #include "kvcore/engine/db/store_key.h"
 #include "kvcore/engine/rescue/damaged_log.h"
+#include "kvcore/engine/rescue/open_damaged.h"
 #include "kvcore/engine/table/table_cache.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/engine/util/internal_key.h"
@@ -131,9 +131,8 @@ Status ForEachStoredEntry(const Options& options, env::Env env, const std::strin
 
 Result<std::string> ForEachReadableKey(Options options, env::Env env, const std::string& directory,
                                        const ValueVisitor& visit, ByteView prefix) {
-  options.read_only = true;
   options.skips_damage = true;
-  const auto db = Db::Open(options, env, directory);
+  const auto db = OpenDamaged(options, env, directory);
   if (db.status().code() == Code::kCorruption) {
     return db.status().message();
   }
@@ -153,9 +152,8 @@ Result<std::string> ForEachReadableKey(Options options, env::Env env, const std:
   return std::string();
 }
 
-Result<bool> HasLostKeys(Options options, env::Env env, const std::string& directory) {
-  options.read_only = true;
-  const auto db = Db::Open(options, env, directory);
+Result<bool> HasLostKeys(const Options& options, env::Env env, const std::string& directory) {
+  const auto db = OpenDamaged(options, env, directory);
   if (const Code code = db.status().code(); code == Code::kCorruption || code == Code::kIoError) {
     return true;
   }

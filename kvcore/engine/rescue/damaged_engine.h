@@ -20,7 +20,7 @@ Result<std::string> ForEachReadableKey(Options options, env::Env env, const std:
                                        const ValueVisitor& visit, ByteView prefix = {});
 
 // Returns whether ForEachReadableKey() would miss any key.
-Result<bool> HasLostKeys(Options options, env::Env env, const std::string& directory);
+Result<bool> HasLostKeys(const Options& options, env::Env env, const std::string& directory);
 
 // Visits every readable value in the tables, logs and blob files, also replaced and deleted ones,
 // in no order. It needs no manifest. A blob does not know its key, so that is empty.

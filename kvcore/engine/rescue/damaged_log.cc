@@ -5,8 +5,8 @@
 #include <set>
 
 #include "kvcore/base/coding.h"
-#include "kvcore/engine/db/db.h"
 #include "kvcore/engine/db/store_key.h"
+#include "kvcore/engine/rescue/open_damaged.h"
 #include "kvcore/engine/util/file_names.h"
 #include "kvcore/engine/wal/log_reader.h"
 
@@ -121,11 +121,10 @@ Status WalkLog(env::FileSystem* files, const std::string& directory, uint64_t nu
 
 Status ReplayDamagedLogs(Options options, env::Env env, const std::string& directory,
                          const LoggedWriteVisitor& visitor) {
-  options.read_only = true;
   options.skips_damage = true;
   std::optional<Position> replayed;
   bool has_replay_failed = false;
-  if (const auto db = Db::Open(options, env, directory); db.ok()) {
+  if (const auto db = OpenDamaged(options, env, directory); db.ok()) {
     replayed = (*db)->LastPosition();
     has_replay_failed = !(*db)->GetStats().background_error.ok();
   } else if (db.status().code() != Code::kCorruption) {
@@ -140,6 +139,9 @@ Status ReplayDamagedLogs(Options options, env::Env env, const std::string& direc
     if (file.has_value() && file->kind == FileKind::kLog) {
       logs.insert(file->number);
     }
+  }
+  if (logs.empty() && !replayed.has_value()) {  // a store that has been opened has one
+    return visitor.on_gap(LogGap());
   }
   const auto is_damaged = [&](uint64_t number) {
     const std::string path = FilePath(directory, FileKind::kLog, number);

@@ -181,7 +181,8 @@ TEST_P(RescueModel, KeepsEachUnsentFileOrNamesIt) {
     size_t missing = 0;
     for (const auto& [path, content] : written) {
       if (!is_kept(content)) {
-        EXPECT_TRUE(loss->lost.contains(path) || loss->changes > 0 || loss->is_end_lost) << path;
+        EXPECT_TRUE(loss->lost.contains(path.substr(1)) || loss->changes > 0 || loss->is_end_lost)
+            << path;
         ++missing;
       }
     }
