@@ -8,7 +8,7 @@ namespace kvfs::sim {
 namespace {
 
 const fs::Credentials kFileOwner{.uid = 1000, .gid = 1000, .umask = 022, .pid = 1};
-constexpr uint64_t kLargestFileBytes = 16U << 20;
+constexpr uint64_t kLargestFileBytes = 32U << 20;
 
 std::string ParentOf(const std::string& path) {
   const size_t slash = path.rfind('/');

@@ -53,7 +53,9 @@ class FillingDisk : public Household {
   void SetFreeBytes(uint64_t bytes) {
     auto& disk = nodes_.world().machine(machine_).files();
     disk.SetCapacity(disk.UsedBytes() + bytes);
-    Sleep(2 * kSecond);  // until the engine asks the disk again
+    // A refusal makes the engine ask the disk again, before the mount's next write-back.
+    EXPECT_FALSE(db()->CheckRoomInReserve(UINT64_MAX / 2).ok());
+    Sleep(2 * kSecond);
   }
   void SetRoom(uint64_t bytes) { SetFreeBytes(kDiskReserveBytes + bytes); }
 
