@@ -38,7 +38,13 @@ Task<FsResult<StandIns>> WithStandIns(client::Client* client, Vfs* vfs,
     const FsResult<StandIn> stand_in = co_await MakeStandIn(client, vfs, file, &clones);
     if (stand_in.ok()) {
       stand_ins.emplace(file.ino, *stand_in);
-    } else if (done.ok() && stand_in.error() != Errno(ESTALE)) {  // else it is closed by now
+      continue;
+    }
+    const bool is_closed = stand_in.error() == Errno(ESTALE);
+    // A temporary file may be the next version of a local one, so it must not enter the shared
+    // store.
+    const bool is_private = stand_in.error() == Errno(EXDEV);
+    if (done.ok() && !is_closed && !is_private) {
       done = stand_in.error();
     }
   }

@@ -32,6 +32,8 @@ struct BorderMover::Plan {
   std::vector<TreeEntry> tree;                  // the source; each directory after its children
   std::vector<Side> sides;                      // of their copies
   std::shared_ptr<MovedInodes::OpenFile> open;  // if the source is one file, which is open
+  // A program that copies the tree by itself may share files before their list has arrived.
+  bool shares_list = false;
 
   // Whether it is one of Cross(), not of Rename().
   bool is_crossing() const { return from == to; }
@@ -41,6 +43,8 @@ Task<Errno> BorderMover::ReadSource(Plan* plan, HeldNode top) {
   // The kernel reports the last close of a file a moment after close(2) has returned.
   const int64_t deadline = env_.clock->MonotonicMicros() + 1'000'000;
   uint64_t bytes = 0;
+  bool is_any_in_use = false;
+  bool are_all_small = true;
   const TreeVisitor add = [&](const TreeEntry* entry) -> Task<Errno> {
     const Attr& attr = *entry->node;
     const auto is_in_use = [&] {
@@ -63,11 +67,18 @@ Task<Errno> BorderMover::ReadSource(Plan* plan, HeldNode top) {
     const bool is_small =
         plan->tree.size() <= kMaxRenamedEntries && fits &&
         (S_ISDIR(attr.mode) || (attr.nlink == 1 && (S_ISREG(attr.mode) || S_ISLNK(attr.mode))));
-    const bool is_movable = !is_in_use() && (is_small || plan->is_crossing());
-    co_return attr.is_frozen ? EROFS : is_movable ? 0 : EXDEV;
+    is_any_in_use |= is_in_use();
+    are_all_small &= is_small || plan->is_crossing();
+    const bool may_share_list = plan->target == Side::kShared && !plan->is_crossing();
+    plan->shares_list |= may_share_list && entry->name == kIgnoreFileName && S_ISDIR(top->mode);
+    const bool goes_on = may_share_list || (!is_any_in_use && are_all_small);
+    co_return attr.is_frozen ? EROFS : goes_on ? 0 : EXDEV;
   };
   const Errno walked = co_await WalkTree(vfs_, plan->from.parent, plan->from.name, &add, top);
   KVFS_CO_RETURN_IF_ERROR(walked);
+  if (is_any_in_use || (!are_all_small && !plan->shares_list)) {
+    co_return EXDEV;
+  }
   KVFS_CO_ASSIGN_OR_RETURN(
       plan->sides,
       co_await border_->SidesFor(&plan->tree, plan->to, plan->target, plan->is_crossing()));
@@ -233,7 +244,7 @@ Task<Errno> BorderMover::Rename(EntryName from, EntryName to, Side target, Renam
     const Errno ended = co_await moved_->EndIfUnused(plan.open.get(), /*awaits_retries=*/false);
     done = done.ok() ? ended : done;
   }
-  co_return done;
+  co_return done == Errno(EXDEV) && plan.shares_list ? Errno(EBUSY) : done;
 }
 
 Task<Errno> BorderMover::CheckCopy(const Plan* plan, HeldNode copy) {

@@ -26,7 +26,8 @@ TEST(IgnoreRules, ExceptionUndoesOnlyItsOwnList) {
 }
 
 TEST(RenameRules, BackupOnlyAddsToTheName) {
-  for (const ByteView name : {".env.bak", ".env~", ".env.~12~", ".env.2027-01-10.orig"}) {
+  for (const ByteView name : {".env.bak", ".env~", ".env.~12~", ".env-old", ".env_bak", ".enve",
+                              ".env.2027-01-10.orig"}) {
     EXPECT_TRUE(IsBackupName(".env", name)) << name;
   }
   for (const ByteView name : {".env", ".envrc", "env.bak", ".en"}) {

@@ -14,13 +14,45 @@
 
 namespace kvfs::fs {
 
-void ListLoader::NoteList(Ino directory) {
-  constexpr size_t kMaxNoted = 10'000;  // a further list is met when it is needed
-  finder_.Forget();
+Task<Errno> ListLoader::Start() {
+  const Errno started = co_await last_good_.Start();
   const std::lock_guard lock(noted_mutex_);
-  if (noted_.size() < kMaxNoted) {
+  noted_.insert_range(last_good_.directories());
+  co_return started;
+}
+
+void ListLoader::NoteDirectory(Ino directory) {
+  constexpr size_t kMaxNoted = 10'000;  // a further list is met when it is needed
+  if (const std::lock_guard lock(noted_mutex_); noted_.size() < kMaxNoted) {
     noted_.insert(directory);
   }
+  parts_.on_noted();
+}
+
+void ListLoader::NoteList(Ino directory) {
+  finder_.Forget();
+  NoteDirectory(directory);
+}
+
+void ListLoader::NoteContent(Ino file) {
+  std::unique_lock lock(noted_mutex_);
+  if (const auto found = directories_.find(file); found != directories_.end()) {
+    const Ino directory = found->second;
+    lock.unlock();
+    NoteDirectory(directory);
+  }
+}
+
+Task<Errno> ListLoader::LoadNoted() {
+  std::set<Ino> directories;
+  {
+    const std::lock_guard lock(noted_mutex_);
+    directories.swap(noted_);
+  }
+  for (const Ino directory : directories) {
+    KVFS_CO_ASSIGN_OR_RETURN(std::ignore, co_await Get(directory));
+  }
+  co_return Errno();
 }
 
 bool ListLoader::IsKnownAbsent(Ino directory) const {
@@ -45,6 +77,8 @@ Task<FsResult<IgnoreRules>> ListLoader::Get(Ino directory) {
   for (const ListFinder::Place& place : *places) {
     auto list = co_await Refresh(place);
     rules.shared.push_back({place.depth, std::move(list)});
+    const Errno added = co_await AddConflictCopies(place, &rules);
+    KVFS_CO_RETURN_IF_ERROR(added);
   }
   if (places->empty() || places->back().directory != directory) {
     co_await NoteAbsent(directory);
@@ -106,7 +140,30 @@ Task<void> ListLoader::SaveLastGood(EntryName list, Bytes text) {
 
 // ---- .kvfsignore ----
 
+Task<Errno> ListLoader::AddConflictCopies(ListFinder::Place place, IgnoreRules* rules) {
+  for (const InodeRef ref : loaded_[place.directory].stamp.copies) {
+    const FsResult<LoadedInode> copy = co_await LoadInode(parts_.client, ref);
+    if (!copy.ok() && copy.error() != Errno(ENOENT)) {
+      co_return copy.error();
+    }
+    if (!copy.ok() || copy->record.nlink() == 0 || !copy->record.has_conflict()) {
+      continue;
+    }
+    Stamp unread;
+    if (const NewText text = co_await ReadShared(ref, &unread); text.ok()) {
+      auto list = std::make_shared<SharedList>();
+      list->present = ParseIgnoreList(**text);
+      rules->shared.push_back({place.depth, std::move(list)});
+    }
+  }
+  co_return Errno();
+}
+
 Task<void> ListLoader::NoteAbsent(Ino directory) {
+  if (const auto loaded = loaded_.find(directory); loaded != loaded_.end()) {
+    const std::lock_guard lock(noted_mutex_);
+    directories_.erase(loaded->second.stamp.ino);
+  }
   if (loaded_.erase(directory) > 0 || last_good_.directories().contains(directory)) {
     co_await SaveLastGood({directory, Bytes(kIgnoreFileName)}, Bytes());
     parts_.on_new_patterns(directory);
@@ -115,10 +172,20 @@ Task<void> ListLoader::NoteAbsent(Ino directory) {
 
 Task<std::shared_ptr<const SharedList>> ListLoader::Refresh(ListFinder::Place place) {
   Loaded& loaded = loaded_[place.directory];
+  if (place.shared.has_value() && place.shared->ino != loaded.stamp.ino) {
+    const std::lock_guard lock(noted_mutex_);
+    directories_.erase(loaded.stamp.ino);
+    directories_[place.shared->ino] = place.directory;
+  }
   const NewText text =
       co_await (place.shared.has_value() ? ReadShared(*place.shared, &loaded.stamp)
                                          : ReadLocal(place.directory, &loaded.stamp));
   if (text.ok() && !text->has_value()) {
+    co_return loaded.list;
+  }
+  if (text.ok() && (*text)->empty() && place.shared.has_value() &&
+      parts_.both->IsOpen(place.shared->ino)) {
+    loaded.stamp = {};  // a program has truncated it, and is about to write the next version
     co_return loaded.list;
   }
   auto list = std::make_shared<SharedList>();
@@ -167,7 +234,11 @@ Task<ListLoader::NewText> ListLoader::ReadLocal(Ino directory, Stamp* stamp) {
 Task<ListLoader::NewText> ListLoader::ReadShared(InodeRef ref, Stamp* stamp) {
   client::Client* const client = parts_.client;
   KVFS_CO_ASSIGN_OR_RETURN(const LoadedInode file, co_await LoadInode(client, ref));
-  if (const Stamp now{.ino = ref.ino, .version = file.version}; std::exchange(*stamp, now) == now) {
+  Stamp now{.ino = ref.ino, .version = file.version};
+  for (const Ino copy : file.record.copies()) {
+    now.copies.push_back({.ino = copy, .home = ref.home});
+  }
+  if (std::exchange(*stamp, now) == now) {
     co_return std::optional<Bytes>();
   }
   if (!S_ISREG(file.record.mode())) {

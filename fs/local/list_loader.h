@@ -25,6 +25,7 @@ class ListLoader {
     ShadowStore* shadows = nullptr;
     Warn warn;
     std::function<void(Ino directory)> on_new_patterns;  // must not wait
+    std::function<void()> on_noted;  // has LoadNoted() run soon, and must not wait
   };
   // Of all lists that this machine has met.
   struct Survey {
@@ -37,9 +38,13 @@ class ListLoader {
       : parts_(std::move(parts)), env_(env), mutex_(env.scheduler) {}
 
   // Follows the start of the local store.
-  Task<Errno> Start() { return last_good_.Start(); }
+  Task<Errno> Start();
   // Call it after the directory's shared `.kvfsignore` may have come to lead to another file.
   void NoteList(Ino directory);
+  // Call it after a shared file may have got other content.
+  void NoteContent(Ino file);
+  // Reads those lists. A version that no name has needed yet may be the last good one.
+  Task<Errno> LoadNoted();
   // Call it after a shared directory may have got another parent, or anything may have changed.
   void NoteMove() { finder_.Forget(); }
 
@@ -60,6 +65,7 @@ class ListLoader {
     TimeSpec mtime{};
     TimeSpec ctime{};
     client::VersionId version{};
+    std::vector<InodeRef> copies{};  // that its conflicts have made
 
     bool operator==(const Stamp&) const = default;
   };
@@ -70,8 +76,11 @@ class ListLoader {
   // Is nullopt if the file is as it was.
   using NewText = FsResult<std::optional<Bytes>>;
 
+  void NoteDirectory(Ino directory);
   // These require mutex_.
   Task<std::shared_ptr<const SharedList>> Refresh(ListFinder::Place place);
+  // Adds the lists of both sides of a conflict, until the user has resolved it.
+  Task<Errno> AddConflictCopies(ListFinder::Place place, IgnoreRules* rules);
   Task<NewText> ReadShared(InodeRef ref, Stamp* stamp);
   Task<NewText> ReadLocal(Ino directory, Stamp* stamp);
   Task<void> NoteAbsent(Ino directory);
@@ -88,8 +97,9 @@ class ListLoader {
   const Parts parts_;
   const env::Env env_;
   ListFinder finder_{parts_.names, parts_.shadows};
-  std::mutex noted_mutex_;  // guards the next
-  std::set<Ino> noted_;     // by NoteList(), since the last survey
+  std::mutex noted_mutex_;          // guards the next two
+  std::set<Ino> noted_{kRootIno};   // directories whose lists are to be read
+  std::map<Ino, Ino> directories_;  // of the shared lists that have been read, by their files
 
   env::AsyncMutex mutex_;  // guards the rest
   LastGoodLists last_good_{parts_.shadows};

@@ -40,6 +40,7 @@ Task<env::PassResult> LocalPaths::FollowInBackground() {
   if (followed.ok()) {
     followed = co_await history_.FollowPeriod();
   }
+  (void)co_await lists()->LoadNoted();  // the next new name there meets the same error
   pause_micros_ =
       std::min<int64_t>(kPausePerPass * (env_.clock->MonotonicMicros() - began), 10'000'000);
   co_return env::CheckedUnless(ToJobStatus(followed));

@@ -55,6 +55,7 @@ class LocalPaths {
   bool lags_behind_union() const { return followed_unions_ != unions_; }
   // Has the local files' history take over the period of the shared one.
   void FollowPeriodSoon();
+  void LoadListsSoon() { job_.RunIn(0); }
   // Whether a new directory of this name may be the place of stranded names.
   bool Awaits(const Bytes& name) const;
   // Ends the running walks. Stop() follows.

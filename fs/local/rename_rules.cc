@@ -18,7 +18,8 @@ bool IsBackupName(ByteView original, ByteView name) {
     return false;
   }
   const ByteView added = name.substr(original.size());
-  return added == "~" || added.starts_with('.');
+  // `sed -ie` takes the e for a suffix.
+  return added == "e" || (!added.empty() && ByteView("~._-").contains(added.front()));
 }
 
 namespace trash {

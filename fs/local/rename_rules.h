@@ -8,7 +8,7 @@ namespace kvfs::fs {
 // Returns the side that a rename gives the new name, or kNone if the lists choose. `exception` is
 // the source's side if the lists would not have given it that.
 Side SidePassedOn(ByteView from, ByteView to, Side side, Side exception);
-// Whether a program would call the backup of a file so: NAME~, or NAME with another extension.
+// Whether a program would call the backup of a file so: NAME with a suffix such as ~, .bak or -old.
 bool IsBackupName(ByteView original, ByteView name);
 
 // A desktop's trash, as in the specification of freedesktop.org.

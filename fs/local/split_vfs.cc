@@ -31,11 +31,15 @@ VfsOptions SplitVfsImpl::Listening(VfsOptions options) {
     for (const auto& [directory, name] : changes.names) {
       NoteName(directory, name);
     }
+    for (const Ino file : changes.contents) {
+      lists_.NoteContent(file);
+    }
     for (const Ino directory : changes.homes) {
       matches->NoteDirectory(directory);
     }
     if (changes.everything) {
       matches->NoteDirectory(kRootIno);
+      lists_.NoteList(kRootIno);
     }
   };
   return options;

@@ -156,7 +156,9 @@ Task<FsResult<uint64_t>> SplitVfsImpl::Write(Ino ino, uint64_t handle, uint64_t 
 }
 
 Task<Errno> SplitVfsImpl::Flush(Ino ino, uint64_t handle, uint32_t pid) {
-  return InStore(&Vfs::Flush, ino, handle, pid);
+  const Errno flushed = co_await InStore(&Vfs::Flush, ino, handle, pid);
+  lists_.NoteContent(ino);
+  co_return flushed;
 }
 
 Task<Errno> SplitVfsImpl::Fallocate(Ino ino, uint64_t handle, int mode, uint64_t offset,

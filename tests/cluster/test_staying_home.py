@@ -53,6 +53,46 @@ class StayingHome(unittest.TestCase):
         self.on(1, "mv p q; rm q/.env; echo $S > q/.env")
         self.assert_other_has_only(".kvfsignore", ".env", "q/.kvfsignore", "q/sub/.env")
 
+    def test_last_good_list_holds_where_no_name_has_needed_it_yet(self):
+        self.on(1, "mkdir p; echo '*.key' > p/.kvfsignore; echo '*.pem' > .kvfsignore")
+        self.machines.converge()
+        for machine in (1, 2):
+            harness.wait_for("the copy", lambda m=machine: (self.machines.data(m) / "local").exists())
+        self.on(1, "kvfs sync .; echo '[*.key' > p/.kvfsignore; echo '[*.pem' > .kvfsignore; kvfs sync .")
+        self.on(2, "touch p/b.key b.pem; kvfs sync .")
+        self.assertEqual(self.on(1, "find -name 'b.*'"), "")
+        self.on(2, "rm p/b.key b.pem")
+        self.on(1, "echo $S | tee p/a.key > a.pem")
+        self.assert_other_has_only(".kvfsignore", "p/.kvfsignore")
+
+    def test_list_holds_while_it_is_being_saved(self):
+        self.on(1, "echo a.key > .kvfsignore; touch x; { echo $S > a.key; echo a.key; } > .kvfsignore")
+        self.assert_other_has_only(".kvfsignore", "x")
+
+    def test_both_sides_of_a_conflict_of_the_list_hold(self):
+        self.on(1, "echo x > .kvfsignore")
+        with self.machines.apart():
+            self.on(1, "printf '*.key\\ny\\n' > .kvfsignore")
+            self.on(2, "printf '*.pem\\nz\\n' > .kvfsignore")
+        self.on(1, "echo $S | tee a.key > a.pem")
+        self.machines.converge()
+        self.assertFalse(holds(self.machines.data(2), self.secret))
+
+    def test_large_directory_takes_its_list_along(self):
+        self.on(1, """echo private/ > .kvfsignore; mkdir -p private/p; cd private/p
+                      for n in $(seq 300); do echo $S > $n.key; done; echo '*.key' > .kvfsignore""")
+        self.assertIn("busy", self.on(1, "mv private/p p 3< private/p/1.key", code=1))
+        self.on(1, "mv private/p p; test -e p/300.key")
+        self.assert_other_has_only(".kvfsignore", "p/.kvfsignore")
+
+    def test_backup_leaves_out_the_next_version_of_a_local_file(self):
+        self.on(1, "echo .env > .kvfsignore; echo old > .env")
+        with open(self.machines.path(1, ".env.tmp"), "x") as file:
+            file.write(self.secret)
+            file.flush()
+            self.on(1, "kvfs backup . ../backups; mv .env.tmp .env")
+        self.assert_other_has_only(".kvfsignore")
+
     def test_import_obeys_the_lists_in_its_source(self):
         self.on(1, """mkdir -p ../source/p; cd ../source; echo .env > p/.kvfsignore
                       echo $S > p/.env; touch .env""")
