@@ -10,7 +10,7 @@ constexpr char kVaultAddFooter[] = R"(Examples:
   kvfs vault add /media/me/usb/kvfs
 
 Run it on each machine. The first one creates the vault, and shows its recovery
-phrase once. Deletions reach the vault too. ssh must log in without a question.
+phrase once. ssh must log in without a question. To change --keep, run it again.
 
 Exit codes: 0 success, 1 failure, 2 added, but the first upload has not ended.)";
 
@@ -20,9 +20,11 @@ constexpr char kVaultCheckFooter[] =
 constexpr char kRecoverFooter[] = R"(Examples:
   kvfs recover me@vps.example.org:kvfs ~/Documents
   kvfs recover --trial me@vps.example.org:kvfs
+  kvfs recover --at yesterday --only taxes/2026 /media/me/usb/kvfs ~/found
 
 The command reads the recovery phrase from standard input. It writes plain
 files, and never changes the vault. It keeps its index in $TMPDIR or /var/tmp.
+The same command continues a recovery that was interrupted.
 
 Exit codes: 0 success, 1 failure, 2 some files or changes are missing.)";
 
@@ -38,11 +40,14 @@ void AddVaultCommands(CLI::App* app, VaultFlags* flags, RecoverFlags* recover,
   add->add_option("--phrase-file", flags->phrase_file,
                   "Write a new vault's phrase to this new file")
       ->type_name("FILE");
+  add->add_option("--keep", flags->keep, "Keep a state of each day for so long (default: 30d)")
+      ->type_name("PERIOD");
   (*actions)[add] = [flags] { return AddVault(*flags); };
 
   CLI::App* const check = vault->add_subcommand("check", "Read all vaults, and repair them");
   check->footer(kVaultCheckFooter)
-      ->add_flag("--tidy", flags->tidies, "Also free space now, without waiting for a day");
+      ->add_flag("--tidy", flags->tidies,
+                 "Also free space now; a full vault gives up its oldest states");
   (*actions)[check] = [flags] { return CheckVaults(*flags); };
 
   CLI::App* const remove = vault->add_subcommand("remove", "Stop using a vault; its files stay");
@@ -57,6 +62,13 @@ void AddVaultCommands(CLI::App* app, VaultFlags* flags, RecoverFlags* recover,
   back->footer(kRecoverFooter)->add_option("PLACE", recover->place, kVaultPlaceHelp)->required();
   back->add_option("DIRECTORY", recover->directory, "An empty or new directory for the files");
   back->add_flag("--trial", recover->is_trial, "Only read everything, to prove that it works");
+  back->add_flag("--list", recover->lists, "Only list the last state of each day");
+  back->add_option("--at", recover->at, "Recover the last state up to this time")
+      ->type_name("TIME")
+      ->excludes("--list");
+  back->add_option("--only", recover->only, "Recover only this file or directory of the folder")
+      ->type_name("PATH")
+      ->excludes("--list");
   back->add_option("--distrust", recover->distrusted,
                    "Of two machines that have removed each other, the one to ignore")
       ->type_name("MACHINE");

@@ -1,6 +1,7 @@
 #include "fs/tree/filesystem_rules.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "fs/history/moments/moment_store.h"
 #include "fs/model/inode_store.h"
@@ -259,6 +260,22 @@ Result<std::vector<client::ChunkRef>> FilesystemRules::FilesChangedBy(ByteView f
   std::vector<client::ChunkRef> files;
   for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
     if (inode.ino() != inode.home()) {
+      files.push_back({.home = inode.home(), .ino = inode.ino()});
+    }
+  }
+  return files;
+}
+
+Result<std::vector<client::ChunkRef>> FilesystemRules::FilesUnlinkedBy(ByteView facts) const {
+  KVFS_ASSIGN_OR_RETURN(const pb::FactChanges changes, ParseFacts(facts));
+  const auto is_place = [](const pb::FactChange& change) {
+    return change.fact().kind() == pb::Fact::PLACE;
+  };
+  std::vector<client::ChunkRef> files;
+  for (const pb::FactChanges::OfInode& inode : changes.inodes()) {
+    auto places = inode.changes() | std::views::filter(is_place);
+    if (inode.ino() != inode.home() && !places.empty() &&
+        std::ranges::all_of(places, &pb::FactChange::only_removes)) {
       files.push_back({.home = inode.home(), .ino = inode.ino()});
     }
   }

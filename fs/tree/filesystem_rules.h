@@ -39,6 +39,7 @@ class FilesystemRules : public client::TreeRules {
   Result<bool> LacksBytes(const client::ChunkRef& file, client::TreeReader* tree) const override;
   Result<Bytes> InlineBytes(const client::ChunkRef& file, client::TreeReader* tree) const override;
   Result<std::vector<client::ChunkRef>> FilesChangedBy(ByteView facts) const override;
+  Result<std::vector<client::ChunkRef>> FilesUnlinkedBy(ByteView facts) const override;
   Result<std::optional<client::HybridTime>> DeletionTime(const client::ChunkRef& file,
                                                          client::TreeReader* tree) const override;
   Result<client::Withholding> WithholdDeleted(const client::ChunkRef& file,

@@ -166,6 +166,8 @@ class TreeRules {
                                            TreeReader* tree) const = 0;
   // Returns the inode and home of each file that a record changes.
   virtual Result<std::vector<ChunkRef>> FilesChangedBy(ByteView facts) const = 0;
+  // Returns those of them from which it only takes names.
+  virtual Result<std::vector<ChunkRef>> FilesUnlinkedBy(ByteView facts) const = 0;
   // Returns when the file was deleted, 0 if it is forgotten, and nullopt if it lives.
   virtual Result<std::optional<HybridTime>> DeletionTime(const ChunkRef& file,
                                                          TreeReader* tree) const = 0;

@@ -79,7 +79,8 @@ Replicator::Replicator(const ReplicatorOptions& options, Parts parts)
                                                           .stash = &stash_,
                                                           .fetcher = &chunk_fetcher_,
                                                           .keeper = &keeper_,
-                                                          .drops = &drops_})) {
+                                                          .drops = &drops_,
+                                                          .copier = &copier_})) {
   trunk_.SetListener(std::bind_front(&Replicator::OnTrunkChanged, this));
 }
 

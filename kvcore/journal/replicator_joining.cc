@@ -1,5 +1,6 @@
 // Replicator: how a node gets a journal, and catches up until its mount can use the tree.
 #include "kvcore/journal/replicator.h"
+#include "kvcore/journal/vault/vaults.h"
 #include "kvcore/model/cluster_settings.h"
 
 namespace kvfs::journal {
@@ -122,7 +123,7 @@ void Replicator::ReportCatchUp(Mode before, const Status& outcome) const {
 
 bool Replicator::CanCatchUp() const {
   return mode() == Mode::kCatchingUp &&
-         (progress_.ReachesMajority() ||
+         (progress_.ReachesMajority() || vaults_->HasSuppliedTree() ||
           (members_.Get()->IsListed(parts_.self) && progress_.ReachableMembers().size() > 1));
 }
 
@@ -175,7 +176,11 @@ Task<Status> Replicator::UpdateCompleteness() {
     co_return Status::Ok();
   }
   const Frontier floor = journal_.extent().floor;
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_caught_up, co_await CatchUpWithMember());
+  // A vault has all that its users have settled with this machine's reports.
+  bool is_caught_up = vaults_->HasSuppliedTree();
+  if (!is_caught_up) {
+    KVFS_CO_ASSIGN_OR_RETURN(is_caught_up, co_await CatchUpWithMember());
+  }
   Status status;
   if (!is_caught_up) {
     // During a layout change the data is being moved here anyway.

@@ -73,10 +73,10 @@ const char* AdviceFor(const env::JobState& job) {
   }
   if (job.name == "vault") {
     return job.last_error.code() == Code::kNoSpace
-               ? "Make room at the vault's place; the upload then continues. Deleting files in the "
-                 "folder helps only if no large change is waiting."
-               : "Until then the vault gets no changes from that machine; `kvfs sync` there tries "
-                 "again.";
+               ? "Make room at the vault's place; the upload then continues. Or run `kvfs vault "
+                 "check --tidy`, which gives up the vault's earlier states as far as needed."
+               : "Until then that machine and the vault may lack each other's changes; `kvfs sync` "
+                 "there tries again.";
   }
   switch (job.last_error.code()) {
     case Code::kNoSpace:

@@ -113,6 +113,8 @@ class OneMachine(VaultCase):
         self.assertIn("name it after the place", in_folder)
         self.place = str(self.m.path(1, "inside"))
         self.assertIn("lies in the folder", self.add(code=1))
+        self.place = "me@nas"
+        self.assertIn("no colon", self.add(code=1))
         self.place = str(self.disk / "unplugged" / "vault")
         self.add(code=1)
         (self.disk / "photo").touch()
@@ -149,29 +151,49 @@ class OneMachine(VaultCase):
         self.add()
         path, data = self.largest()
         path.write_bytes(data[:3_000_000] + bytes(8) + data[3_000_008:])
+        self.assertIn("./large cannot be recovered", self.recover("--trial", code=2))
         self.assertIn("large", self.recover(self.m.base / "partial", code=2))
         self.assertFalse((self.m.base / "partial" / "large").exists())
         self.assertIn("uploaded again", self.kvfs(1, "vault", "check", code=2))
         self.assert_recovers()
 
-    def test_trial_does_not_vouch_for_changes_in_a_damaged_upload(self):
+    def upload(self, name):
+        """Returns the two log files of a new file's upload."""
+        before = self.files().keys()
+        self.m.shell(1, "", f"echo x > {name}")
+        self.kvfs(1, "sync")
+        return [path for path in self.files().keys() - before if path.parent.name == "log"]
+
+    def test_trial_does_not_vouch_for_changes_in_an_upload_that_is_damaged_twice(self):
         self.add()
-        uploads = []
-        for name in ("first", "second"):
-            before = self.files().keys()
-            self.m.shell(1, "", f"echo x > {name}")
-            self.kvfs(1, "sync")
-            uploads.append(next(path for path in self.files().keys() - before if path.parent.name == "log"))
+        uploads = [self.upload("first"), self.upload("second")]
         self.kvfs(1, "umount")
-        self.assertIn("every file can be recovered", self.recover("--trial"))
-        for path, code in zip(uploads, (2, 0)):  # the last one looks like an upload that was interrupted
-            intact = path.read_bytes()
-            for damaged in (intact[:-100], intact[:-20] + bytes([intact[-20] ^ 1]) + intact[-19:]):
-                path.write_bytes(damaged)
+        for twins, code in zip(uploads, (2, 0)):  # the last one looks like an upload that was interrupted
+            intact = {path: path.read_bytes() for path in twins}
+            for damage in (lambda data: data[:-100],
+                           lambda data: data[:-20] + bytes([data[-20] ^ 1]) + data[-19:]):
+                twins[0].write_bytes(damage(intact[twins[0]]))
+                self.assertIn("every file can be recovered", self.recover("--trial"))
+                twins[1].write_bytes(damage(intact[twins[1]]))
                 output = self.recover("--trial", code=code)
-                self.assertIn("1 upload was interrupted or damaged", output)
+                self.assertIn("interrupted or damaged", output)
                 self.assertNotIn("every file", output)
-            path.write_bytes(intact)
+                for path, data in intact.items():
+                    path.write_bytes(data)
+
+    def test_saved_note_costs_little(self):
+        self.fill()
+        self.add()
+        before = self.size()
+        self.upload("note")
+        self.assertLess(self.size() - before, 64 << 10)
+
+    def test_sound_folder_passes_scrub_and_fsck(self):
+        self.fill()
+        self.add()
+        self.kvfs(1, "scrub")
+        self.kvfs(1, "umount")
+        self.m.run(1, "kvfs-admin", "fsck", "--data", self.m.data(1))
 
     def test_deleted_files_are_reported_and_uploaded_again(self):
         self.fill()
@@ -274,6 +296,126 @@ class OneMachine(VaultCase):
         self.assert_recovers()
 
 
+class States(VaultCase):
+    def test_earlier_state_and_a_part_of_it_are_recovered(self):
+        self.fill()
+        self.add()
+        earlier = harness.describe_tree(self.m.path(1), times=False)
+        listed = self.recover("--list").strip()
+        wait_for("a later second", lambda: time.strftime("%F %T") > listed)
+        self.m.shell(1, "", "rm -r letters; echo ransom > recipe")
+        self.kvfs(1, "sync")
+        self.recover("--at", listed, self.m.base / "earlier")
+        self.assertEqual(harness.describe_tree(self.m.base / "earlier", times=False), earlier)
+
+        part = self.m.base / "part"
+        script = 'kvfs recover "$@" <"$0" >&2 && grep rchar /proc/$$/io'
+        read = self.m.run(1, "sh", "-c", script, self.phrase, "--at", listed, "--only", "./letters/",
+                          self.place, part).stdout
+        self.assertEqual([str(path.relative_to(part)) for path in sorted(part.rglob("*"))],
+                         ["letters", "letters/to-agatha"])
+        self.assertLess(int(read.split()[1]), self.size() / 4)
+
+        nowhere = self.m.base / "nowhere"
+        self.assertIn("has no letters", self.recover("--only", "letters", nowhere, code=1))
+        self.assertIn("--list", self.recover("--at", "2 days ago", nowhere, code=1))
+        self.assertFalse(nowhere.exists())
+
+    def test_period_is_shown_and_named_where_content_is_erased(self):
+        self.fill()
+        self.add()
+        self.assertEqual(self.vault()["keep_seconds"], 30 * 86400)
+        self.assertIn("states since", self.kvfs(1, "status"))
+        self.kvfs(1, "vault", "add", "--keep", "2 weeks", self.place)
+        self.m.remount(1)
+        self.assertEqual(self.vault()["keep_seconds"], 14 * 86400)
+        for command in ("kvfs local take --yes recipe", "kvfs history --purge large"):
+            self.assertIn("keeps earlier states of the folder for 14 days",
+                          self.m.shell(1, "", command + " 2>&1"))
+
+    def test_interrupted_recovery_goes_on_with_its_state(self):
+        self.fill()
+        self.m.shell(1, "", "mkdir a; for n in 1 2 3 4; do head -c 1M /dev/urandom > a/$n; done; ln a/1 a/0")
+        self.add()
+        state = harness.describe_tree(self.m.path(1), times=False)
+        small = self.m.base / "small"
+        small.mkdir()
+        harness.run(["mount", "-t", "tmpfs", "-o", "size=3M", "tmpfs", small])
+        target = small / "back"
+        self.assertIn("the same command goes on", self.recover(target, code=1))
+        self.m.shell(1, "", "rm -r a")
+        self.kvfs(1, "sync")
+        self.assertIn("another state or part", self.recover("--only", "large", target, code=1))
+        harness.run(["mount", "-o", "remount,size=30M", small])
+        self.recover(target)
+        self.assertEqual(harness.describe_tree(target, times=False), state)
+        self.assertIn("not empty", self.recover(target, code=1))
+
+    def test_recovery_that_goes_on_keeps_what_the_user_has_changed(self):
+        self.m.shell(1, "", "for n in 1 2 3 4; do head -c 1M /dev/urandom > $n; done; touch -d 2020-01-01 *")
+        self.add()
+        small = self.m.base / "small"
+        small.mkdir()
+        harness.run(["mount", "-t", "tmpfs", "-o", "size=3M", "tmpfs", small])
+        self.recover(small, code=1)
+        edited = next(small.glob("[1-4]"))
+        edited.write_text("my work")
+        harness.run(["mount", "-o", "remount,size=30M", small])
+        self.assertIn("has changed", self.recover(small, code=2))
+        self.assertEqual(edited.read_text(), "my work")
+        self.assertEqual(sorted(os.listdir(small)), ["1", "2", "3", "4"])
+
+    def test_tidying_frees_a_full_vault_whose_folder_fits_again(self):
+        harness.run(["mount", "-t", "tmpfs", "-o", "size=15M", "tmpfs", self.disk])
+        self.m.shell(1, "", "head -c 10M /dev/urandom > old")
+        self.add()
+        self.m.shell(1, "", "head -c 8M /dev/urandom > new")
+        self.kvfs(1, "sync", code=2)
+        self.m.path(1, "old").unlink()
+        self.kvfs(1, "vault", "check", "--tidy")
+        self.assert_recovers()
+
+
+class Damage(VaultCase):
+    def test_lost_pack_costs_only_the_files_in_it(self):
+        self.add()
+        self.m.shell(1, "", "kvfs pause; for n in $(seq 24); do head -c 1M /dev/urandom > $n; done;"
+                            "echo text > thesis; kvfs resume; kvfs sync")
+        self.kvfs(1, "umount")
+        self.largest()[0].unlink()
+        target = self.m.base / "back"
+        output = self.recover(target, code=2)
+        missing = [number for number in range(1, 25) if not (target / str(number)).exists()]
+        self.assertTrue((target / "thesis").exists())
+        self.assertLessEqual(len(missing), 17)
+        for number in missing:
+            self.assertIn(f"{target}/{number} ", output)
+
+    def test_file_that_may_not_be_read_is_not_taken_for_damage(self):
+        self.add()
+        self.kvfs(1, "umount")
+        for path in (self.directory / "log").iterdir():
+            path.chmod(0)
+        done = self.m.run(1, "setpriv", "--bounding-set", "-all", "--inh-caps", "-all", "sh", "-c",
+                          'exec kvfs recover --trial "$1" <"$0"', self.phrase, self.place, code=1)
+        self.assertIn("Permission denied", done.stderr)
+
+    def test_check_and_trial_read_the_disk(self):
+        image = self.m.base / "image"
+        harness.run(["truncate", "-s", "64M", image])
+        harness.run(["mkfs.ext4", "-q", "-b", "4096", image])
+        harness.run(["mount", "-o", "loop", image, self.disk])
+        self.fill()
+        self.add()
+        sector = self.largest()[1][409_600:413_696]
+        with open(image, "r+b") as disk:
+            disk.seek(image.read_bytes().index(sector))
+            disk.write(bytes(len(sector)))
+        self.recover("--trial", code=2)
+        self.assertIn("uploaded again", self.kvfs(1, "vault", "check", code=2))
+        self.assert_recovers()
+
+
 class Places(VaultCase):
     def require(self, program):
         if shutil.which(program) is None:
@@ -281,14 +423,76 @@ class Places(VaultCase):
             self.skipTest(f"no {program}")
 
     def test_ssh_account(self):
+        self.start_ssh()
+        place, self.place = self.place, f"sftp://root@127.0.0.1:2223{self.directory}"
+        self.assertIn("Connection refused", self.add(code=1))
+        self.place = place
+        self.round_trip()
+
+    def start_ssh(self, configuration=""):
         server = SshServer(self, self.m.base / "ssh", self.m.network.on(1), "127.0.0.1:2222",
-                           "Subsystem sftp internal-sftp\n")
+                           "Subsystem sftp internal-sftp\n" + configuration)
         self.m.environment = {**ENVIRONMENT, "PATH": f"{server.bin}:{ENVIRONMENT['PATH']}"}
         self.m.remount(1)
-        self.place = f"sftp://root@127.0.0.1:2223{self.directory}"
-        self.assertIn("Connection refused", self.add(code=1))
         self.place = f"sftp://root@127.0.0.1:2222{self.directory}"
-        self.round_trip()
+        return server
+
+    def test_session_that_the_server_has_closed_is_renewed(self):
+        self.start_ssh("ChannelTimeout session:*=1s\nUnusedConnectionTimeout 1s\n")
+        self.add()
+        search = ["pgrep", "-f", f"{self.m.base}/ssh/ssh_config"]
+        wait_for("the end of the session", lambda: subprocess.run(search, capture_output=True).returncode == 1)
+        self.m.shell(1, "", "echo later > later")
+        self.kvfs(1, "sync")
+
+    def test_refused_login_and_changed_host_key_are_warnings(self):
+        self.start_ssh()
+        self.add()
+        ssh = self.m.base / "ssh"
+        for path, text, complaint in ((ssh / "user.pub", "", "Permission denied"),
+                                      (ssh / "known", "* " + (ssh / "user.pub").read_text(), "Host key")):
+            path.write_text(text)
+            self.m.remount(1)
+            eventually(lambda said=complaint: self.assertIn(said, self.kvfs(1, "status", code=2)))
+
+    def test_recovery_on_a_terminal_lets_ssh_ask_about_the_host(self):
+        self.start_ssh()
+        self.add()
+        self.kvfs(1, "umount")
+        (self.m.base / "ssh" / "known").write_text("")
+        self.assertIn("Host key", self.recover("--trial", code=1))
+        near, far = os.openpty()
+        command = subprocess.Popen(
+            [*self.m.network.on(1), "setsid", "--ctty", "--wait", "sh", "-c",
+             'exec kvfs recover --trial "$1" <"$0"', self.phrase, self.place],
+            stdin=far, stdout=far, stderr=far, env={**os.environ, **self.m.environment})
+        self.addCleanup(lambda: (command.kill(), command.wait(), os.close(near)))
+        os.close(far)
+        shown = b""
+        while b"continue connecting" not in shown:
+            shown += os.read(near, 4096)
+        os.write(near, b"yes\n")
+        self.assertEqual(command.wait(60), 0)
+
+    def test_recovery_waits_through_an_outage(self):
+        self.fill()
+        server = self.start_ssh()
+        self.add()
+        self.kvfs(1, "umount")
+        ssh = server.bin / "ssh"
+        ssh.rename(server.bin / "real")
+        ssh.write_text(f"""#!/bin/bash
+            cd {server.bin}
+            if mkdir first; then
+                ./real "$@" <&0 | {{ stdbuf -o0 head -c 2000000; kill $$; }} &
+                exec >/dev/null; wait
+            fi
+            if mkdir second || mkdir third; then echo Network is unreachable >&2; exit 255; fi
+            exec ./real "$@"\n""")
+        ssh.chmod(0o755)
+        self.recover(self.m.base / "back")
+        self.assertTrue((server.bin / "third").exists())
+        self.assertEqual((self.m.base / "back" / "large").stat().st_size, 5 << 20)
 
     def test_exfat(self):
         self.require("mount.exfat-fuse")
@@ -331,6 +535,42 @@ class NeverTogether(VaultCase):
         self.m.check_one_tree()
         self.assertEqual([len(self.m.conflicts(machine)) for machine in (1, 2)], [1, 1])
         self.assertEqual([one["last_visit_millis"] > 0 for one in self.vault()["machines"]], [True, True])
+        self.assert_recovers()
+
+    def test_check_fails_for_an_upload_of_the_other_machine_that_is_of_no_use(self):
+        self.kvfs(2, "pause")
+        before = self.files().keys()
+        self.m.shell(1, "", "echo 1 > note; kvfs sync")
+        lost = self.files().keys() - before
+        self.m.shell(1, "", "echo 2 > later; kvfs sync")
+        self.kvfs(1, "umount")
+        for path in lost:
+            path.unlink()
+        self.kvfs(2, "resume")
+        self.recover("--trial", code=2)
+        output = self.kvfs(2, "vault", "check", code=2)
+        self.assertIn("missing or damaged", output)
+        self.assertNotIn("uploaded again", output)
+
+    def test_store_from_a_backup_syncs_again(self):
+        backup = self.m.base / "backup"
+        self.kvfs(2, "umount")
+        harness.run(["cp", "-a", self.m.data(2), backup])
+        self.m.remount(2)
+        self.m.shell(1, "", "rm large; echo 1 > new")
+        for _ in range(3):
+            self.exchange()
+            time.sleep(1)  # lets the machines settle what the other has reported
+        for machine in (1, 2, 1, 2):
+            self.kvfs(machine, "vault", "check", "--tidy")
+        self.kvfs(2, "umount")
+        shutil.rmtree(self.m.data(2))
+        backup.rename(self.m.data(2))
+        self.m.remount(2)
+        self.m.shell(2, "", "echo 1 > since")
+        eventually(self.exchange)
+        self.m.check_one_tree()
+        self.assertTrue(self.m.path(2, "new").exists() and self.m.path(1, "since").exists())
         self.assert_recovers()
 
     def test_replaced_vault_has_to_be_removed_first(self):

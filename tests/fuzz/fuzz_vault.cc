@@ -54,6 +54,7 @@ void FuzzVault(const uint8_t* data, size_t size) {
   FUZZ_CHECK(!vault::OpenRoot(Bytes(input) + vault::DigestOf(input), secret).ok());
   FUZZ_CHECK(!vault::OpenKeysFile(input, secret).has_value());
   FUZZ_CHECK(!vault::OpenItem(secret, {}, input).ok());
+  FUZZ_CHECK(!vault::FindCopyOfTail("packs/none", input).has_value());
   FUZZ_CHECK(!OpenAsLogFile(input, kWriting.key).ok());
 
   vault::pb::Batch batch;
@@ -67,7 +68,7 @@ void FuzzVault(const uint8_t* data, size_t size) {
     vault::Files files;
     *files[""].mutable_batch() = opened->trailer.batch();
     FUZZ_CHECK(vault::Summarize(files).chain.size() <= 1);
-    FUZZ_CHECK(vault::DoomedBy(batch, files).size() <= 1);
+    FUZZ_CHECK(vault::DoomedBy(files[""], files, {}).size() <= 1);
   }
 }
 

@@ -52,6 +52,7 @@
 #include "tools/kvfsd/version_status.h"
 #include "tools/observe/pages.h"
 #include "tools/observe/process_admin.h"
+#include "tools/common/cli/time_input.h"
 #include "tools/vault/open_storage.h"
 #include "transport/zmq_message_bus.h"
 
@@ -194,8 +195,9 @@ class NodeServiceImpl final : public NodeService {
     };
     if (security.keys != nullptr) {
       std::ranges::copy(security.keys->secret_key, node.journal.vault.secret.data());
+      node.journal.vault.utc_offset_millis = UtcOffsetNow() / 1000;
       node.journal.vault.open = [this](const std::string& place) {
-        return OpenVaultStorage(place, options_.bandwidth_limit, env_.env().scheduler);
+        return OpenVaultStorage(place, {.bytes_per_second = options_.bandwidth_limit}, env_.env().scheduler);
       };
     }
     node.version = kVersion;

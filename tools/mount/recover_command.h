@@ -9,8 +9,11 @@ namespace kvfs::tools {
 
 struct RecoverFlags {
   std::string place;
-  std::string directory;  // empty or new; not needed for a trial
+  std::string directory;  // empty, new, or that of an interrupted recovery
   bool is_trial = false;  // reads everything, and writes no files
+  bool lists = false;     // the states
+  std::string at;         // a time; empty for the latest state
+  std::string only;       // a path in the folder; empty for all
   std::string distrusted;
 };
 

@@ -21,7 +21,8 @@ constexpr char kRemoveProgram[] = "kvfs remove";
 // Of a removed machine's files in a vault, only those count that another machine has read.
 void ReadVaultsBeforeRemoval(const std::string& store) {
   constexpr double kVisitSeconds = 60;
-  if (const auto visits = VisitVaults(store, kVisitSeconds); visits.ok() && !visits->are_complete) {
+  if (const auto visits = VisitVaults(store, kVisitSeconds);
+      !visits.ok() || !visits->are_complete) {
     PrintError(
         kRemoveProgram,
         "a vault could not be read first, so the machine's latest changes there may be left out");

@@ -24,6 +24,7 @@
 #include "tools/common/cli/confirm.h"
 #include "tools/common/cli/exit_code.h"
 #include "tools/common/cli/terminal.h"
+#include "tools/common/cli/time_input.h"
 #include "tools/common/os/durable_files.h"
 #include "tools/common/os/holders.h"
 #include "tools/common/os/mounts.h"
@@ -122,7 +123,7 @@ Status CheckFolderTakesVault(const VaultFolder& folder, const std::string& place
 // Returns whether the place has a vault. Fails if it has anything else.
 Result<bool> HasVault(const std::string& place) {
   env::posix::PosixEnv env(2);
-  KVFS_ASSIGN_OR_RETURN(const auto storage, OpenVaultStorage(place, 0, env.env().scheduler));
+  KVFS_ASSIGN_OR_RETURN(const auto storage, OpenVaultStorage(place, {}, env.env().scheduler));
   const auto top = env::posix::BlockingWait(storage->List(""));
   if (top.status().code() == Code::kNotFound) {
     const std::string parent = std::filesystem::path(place).parent_path();
@@ -132,13 +133,15 @@ Result<bool> HasVault(const std::string& place) {
     return false;
   }
   if (!top.ok()) {
-    const bool is_ssh = top.status().code() == Code::kUnavailable;
+    const bool is_ssh = !place.starts_with('/') && top.status().code() != Code::kIoError;
     return Status(top.status().code(),
                   place + ": " + top.status().message() +
                       (is_ssh ? "\nssh must log in there without a question, so with a key." : ""));
   }
-  if (std::ranges::contains(*top, journal::vault::kRootPath, &journal::vault::Listed::name)) {
-    return true;
+  for (const char* const root : {journal::vault::kRootPath, journal::vault::kRootCopyPath}) {
+    if (std::ranges::contains(*top, root, &journal::vault::Listed::name)) {
+      return true;
+    }
   }
   if (!std::ranges::all_of(*top, [](const auto& entry) { return entry.name == "lost+found"; })) {
     return Status::InvalidArgument(place + " has other files; name a new directory, such as " +
@@ -207,7 +210,8 @@ Result<Bytes> HandOverPhrase(const std::string& file, const VaultFolder& folder,
   return secret;
 }
 
-Status AskToAdd(const VaultFolder& folder, const std::string& place, const Bytes& secret) {
+Status AskToAdd(const VaultFolder& folder, const std::string& place, const Bytes& secret,
+                std::optional<int64_t> keep_micros) {
   if (folder.is_standalone) {
     KVFS_RETURN_IF_ERROR(MakeLocalFirst(folder.data_directory, kVaultProgram));
   }
@@ -215,6 +219,9 @@ Status AskToAdd(const VaultFolder& folder, const std::string& place, const Bytes
   request.mutable_vault()->set_action(admin::VaultRequest::ADD);
   request.mutable_vault()->set_place(place);
   request.mutable_vault()->set_phrase_secret(secret);
+  if (keep_micros.has_value()) {
+    request.mutable_vault()->set_keep_millis(*keep_micros / 1000);
+  }
   return Ask(folder.data_directory, request).status();
 }
 
@@ -230,6 +237,10 @@ Result<std::string> CanonicalVaultPlace(const std::string& typed) {
 }
 
 Result<int> AddVault(const VaultFlags& flags) {
+  std::optional<int64_t> keep_micros;
+  if (!flags.keep.empty()) {
+    KVFS_ASSIGN_OR_RETURN(keep_micros, ParsePeriod(flags.keep));
+  }
   KVFS_ASSIGN_OR_RETURN(const std::string place, CanonicalVaultPlace(flags.place));
   KVFS_ASSIGN_OR_RETURN(const VaultFolder folder, InspectFolder(flags.mountpoint));
   KVFS_RETURN_IF_ERROR(CheckFolderTakesVault(folder, place));
@@ -247,7 +258,7 @@ Result<int> AddVault(const VaultFlags& flags) {
     }
     KVFS_ASSIGN_OR_RETURN(secret, HandOverPhrase(file, folder, place));
   }
-  if (const Status added = AskToAdd(folder, place, secret); !added.ok()) {
+  if (const Status added = AskToAdd(folder, place, secret, keep_micros); !added.ok()) {
     // A daemon that has died may have created the vault, and then the phrase counts.
     const Result<VaultFolder> now = InspectFolderOfStore(folder.data_directory);
     if (secret.empty() || !now.ok() || UsesVault(now->journal, place)) {
@@ -263,7 +274,6 @@ Result<int> AddVault(const VaultFlags& flags) {
   if (!file.empty()) {
     PrintLine("its recovery phrase is in " + file + "; keep that away from this machine");
   }
-  PrintLine("deletions reach the vault too, so it does not replace a backup with versions");
   std::fflush(stdout);
   KVFS_ASSIGN_OR_RETURN(const VaultVisits visits,
                         VisitVaults(folder.data_directory, 0, admin::VaultRequest::VISIT, place));

@@ -11,6 +11,7 @@ struct VaultFlags {
   std::string place;
   std::string mountpoint;   // empty: the current or the only kvfs mount
   std::string phrase_file;  // that gets the phrase of a new vault; empty: the terminal
+  std::string keep;         // a period; empty: as it is
   bool tidies = false;
 };
 

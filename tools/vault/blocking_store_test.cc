@@ -1,6 +1,7 @@
 #include "tools/vault/blocking_store.h"
 
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
 #include <cstdlib>
 #include <filesystem>
@@ -73,6 +74,42 @@ TEST(DirectoryStore, CreatesOnceReadsRangesAndDeletes) {
 TEST(SftpStore, ReportsWhatItsProgramSays) {
   const auto store = NewSftpStore({"sh", "-c", "echo Permission denied >&2"}, OpenGate);
   EXPECT_EQ(store->List("x").status().message(), "Permission denied");
+}
+
+TEST(SftpStore, EndsWithItsProgramAlthoughAChildHoldsTheConnection) {
+  const auto store = NewSftpStore({"sh", "-c", "exec 3<&0; cat <&3 >/dev/null 2>&1 &"}, OpenGate);
+  EXPECT_EQ(store->List("x").status().code(), Code::kUnavailable);
+}
+
+TEST(SftpStore, TellsARefusalFromAnOutage) {
+  const auto code_after = [](const std::string& said) {
+    return NewSftpStore({"sh", "-c", "echo \"$0\" >&2", said}, OpenGate)->List("x").status().code();
+  };
+  EXPECT_EQ(code_after("me@nas: Permission denied (publickey)."), Code::kInvalidArgument);
+  EXPECT_EQ(code_after("Host key verification failed."), Code::kInvalidArgument);
+  EXPECT_EQ(code_after("ssh: connect to host nas port 22: No route to host"), Code::kUnavailable);
+}
+
+TEST(SftpStore, TakesAFileThatCannotBeCreatedForAFullDisk) {
+  ScriptedServer server;
+  Bytes replies = server.Failure(sftp::kNoSuchFile);
+  replies += server.Failure(sftp::kFailure);
+  server.Answer(ScriptedServer::kOpenAndStatBytes + 4, replies);
+  EXPECT_EQ(server.Connect()->Create("a", "content").code(), Code::kNoSpace);
+}
+
+TEST(DirectoryStore, LetsAnotherUserOfTheDiskReadAndAdd) {
+  using std::filesystem::perms;
+  std::string top = ::testing::TempDir() + "kvfs-vault-XXXXXX";
+  ASSERT_NE(mkdtemp(top.data()), nullptr);
+  std::filesystem::permissions(top, perms::all);
+  const auto store = NewDirectoryStore(OpenGate);
+  const mode_t mask = umask(077);
+  EXPECT_TRUE(store->MakeDirectory(top + "/v").ok() && store->Create(top + "/v/f", "x").ok());
+  umask(mask);
+  EXPECT_EQ(std::filesystem::status(top + "/v").permissions(), perms::all);
+  EXPECT_EQ(std::filesystem::status(top + "/v/f").permissions(), perms{0644});
+  std::filesystem::remove_all(top);
 }
 
 TEST(SftpStore, ReadsManyRangesOfSeveralFilesInTwoRoundTrips) {

@@ -16,10 +16,25 @@
 namespace kvfs::tools {
 namespace {
 
-using env::posix::ErrnoToStatus;
 using env::posix::UniqueFd;
 
 constexpr size_t kDiskBlockBytes = 256U << 10;
+
+Status DiskError(int error, std::string_view call, std::string_view path) {
+  const Status status = env::posix::ErrnoToStatus(error, call, path);
+  return error == EACCES || error == EPERM ? Status::InvalidArgument(status.message()) : status;
+}
+
+// Another user of the folder may get the disk. All files are encrypted, so anyone may read them,
+// and a directory is as writable as its parent. FAT refuses this, and needs no modes.
+void ShareDirectory(const std::string& directory) {
+  constexpr mode_t kReadable = 0755;
+  struct stat parent{};
+  if (stat((directory + "/..").c_str(), &parent) == 0) {
+    const bool is_public = (parent.st_mode & S_ISVTX) != 0;  // such as /tmp
+    (void)chmod(directory.c_str(), kReadable | (is_public ? 0 : parent.st_mode & 02777));
+  }
+}
 
 Status SyncDirectoryOf(const std::string& path) {
   const std::string parent = std::filesystem::path(path).parent_path();
@@ -29,7 +44,7 @@ Status SyncDirectoryOf(const std::string& path) {
       (fsync(directory.get()) == 0 || errno == EINVAL || errno == ENOSYS || errno == ENOTSUP)) {
     return Status::Ok();
   }
-  return ErrnoToStatus(errno, "sync", parent);
+  return DiskError(errno, "sync", parent);
 }
 
 class DirectoryStore final : public BlockingStore {
@@ -46,11 +61,11 @@ class DirectoryStore final : public BlockingStore {
         const uint64_t size = S_ISREG(found.st_mode) ? found.st_size : 0;
         listing.push_back({entry->path().filename(), size});
       } else if (errno != ENOENT) {
-        return ErrnoToStatus(errno, "stat", entry->path().string());
+        return DiskError(errno, "stat", entry->path().string());
       }
     }
     if (error) {
-      return ErrnoToStatus(error.value(), "list", directory);
+      return DiskError(error.value(), "list", directory);
     }
     return listing;
   }
@@ -67,45 +82,63 @@ class DirectoryStore final : public BlockingStore {
   }
 
   Status Create(const std::string& path, ByteView content) override {
-    UniqueFd file(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0660));
+    constexpr mode_t kReadable = 0644;
+    UniqueFd file(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kReadable));
     if (!file.valid()) {
-      return ErrnoToStatus(errno, "create", path);
+      return DiskError(errno, "create", path);
     }
-    while (!content.empty()) {
-      const size_t block = std::min(kDiskBlockBytes, content.size());
-      KVFS_RETURN_IF_ERROR(gate_(block));
-      const ssize_t written = write(file.get(), content.data(), block);
-      if (written <= 0) {
-        return ErrnoToStatus(written == 0 ? ENOSPC : errno, "write", path);
-      }
-      content.remove_prefix(written);
+    (void)fchmod(file.get(), kReadable);  // whatever the umask; see ShareDirectory()
+    if (Status written = Write(file.get(), path, content); !written.ok()) {
+      DropCache(file.get());  // Linux keeps the pages that it has failed to write, as clean ones
+      return written;
     }
     // A network filesystem may report a failure only at the close.
-    if (fsync(file.get()) != 0 || close(file.Release()) != 0) {
-      return ErrnoToStatus(errno, "write", path);
+    if (close(file.Release()) != 0) {
+      return DiskError(errno, "write", path);
     }
     return SyncDirectoryOf(path);
   }
 
   Status MakeDirectory(const std::string& directory) override {
-    if (mkdir(directory.c_str(), 0770) == 0) {
+    if (mkdir(directory.c_str(), 0755) == 0) {
+      ShareDirectory(directory);
       return SyncDirectoryOf(directory);
     }
-    return errno == EEXIST ? Status::Ok() : ErrnoToStatus(errno, "create", directory);
+    return errno == EEXIST ? Status::Ok() : DiskError(errno, "create", directory);
   }
 
   Status Delete(const std::string& path) override {
     return unlink(path.c_str()) == 0 || errno == ENOENT ? Status::Ok()
-                                                        : ErrnoToStatus(errno, "delete", path);
+                                                        : DiskError(errno, "delete", path);
   }
 
+  void SetBypassesCache(bool bypasses) override { bypasses_cache_ = bypasses; }
+
  private:
+  static void DropCache(int file) { (void)posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED); }
+
+  Status Write(int file, const std::string& path, ByteView content) {
+    while (!content.empty()) {
+      const size_t block = std::min(kDiskBlockBytes, content.size());
+      KVFS_RETURN_IF_ERROR(gate_(block));
+      const ssize_t written = write(file, content.data(), block);
+      if (written <= 0) {
+        return DiskError(written == 0 ? ENOSPC : errno, "write", path);
+      }
+      content.remove_prefix(written);
+    }
+    return fsync(file) == 0 ? Status::Ok() : DiskError(errno, "write", path);
+  }
+
   Result<Bytes> Read(const std::string& path, uint64_t offset, uint64_t size) {
     // Whoever has the disk may have put a FIFO there.
     const UniqueFd file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC));
     struct stat found{};
     if (!file.valid() || fstat(file.get(), &found) != 0) {
-      return ErrnoToStatus(errno, "open", path);
+      return DiskError(errno, "open", path);
+    }
+    if (bypasses_cache_) {
+      DropCache(file.get());
     }
     const uint64_t length = S_ISREG(found.st_mode) ? found.st_size : 0;
     Bytes bytes(std::min(size, length - std::min(length, offset)), '\0');
@@ -114,7 +147,7 @@ class DirectoryStore final : public BlockingStore {
       KVFS_RETURN_IF_ERROR(gate_(block));
       const ssize_t got = pread(file.get(), &bytes[done], block, static_cast<off_t>(offset + done));
       if (got < 0) {
-        return ErrnoToStatus(errno, "read", path);
+        return DiskError(errno, "read", path);
       }
       if (got == 0) {
         bytes.resize(done);
@@ -125,6 +158,7 @@ class DirectoryStore final : public BlockingStore {
   }
 
   const TransferGate gate_;
+  bool bypasses_cache_ = false;
 };
 
 }  // namespace

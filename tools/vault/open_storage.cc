@@ -19,11 +19,11 @@ namespace {
 using std::chrono::steady_clock;
 
 Status SuspendedError() { return Status::Unavailable("sync is paused"); }
+Status StalledError() { return {Code::kOutcomeUnknown, "the place has stopped answering"}; }
 
-std::vector<std::string> SshCommandFor(const VaultPlace& place) {
+std::vector<std::string> SshCommandFor(const VaultPlace& place, bool may_ask) {
   std::vector<std::string> words{"ssh",
                                  "-T",
-                                 "-oBatchMode=yes",
                                  "-oClearAllForwardings=yes",
                                  "-oForwardAgent=no",
                                  "-oForwardX11=no",
@@ -34,6 +34,9 @@ std::vector<std::string> SshCommandFor(const VaultPlace& place) {
                                  "-oConnectTimeout=15",
                                  "-oServerAliveInterval=15",
                                  "-oServerAliveCountMax=4"};
+  if (!may_ask) {
+    words.emplace_back("-oBatchMode=yes");
+  }
   if (!place.port.empty()) {
     words.push_back("-p" + place.port);
   }
@@ -41,22 +44,24 @@ std::vector<std::string> SshCommandFor(const VaultPlace& place) {
   return words;
 }
 
-// What the storage shares with its thread. The thread is detached, because a call can hang for
+// What the storage shares with its threads. They are detached, because a call can hang for
 // ever on a network filesystem, and that must not keep the daemon from ending.
 class StoreWorker {
  public:
   struct Call {
     std::function<void(BlockingStore*)> run;
-    std::function<void()> fail;  // does nothing once the call has its result
+    std::function<void(const Status&)> fail;  // does nothing once the call has its result
   };
 
-  StoreWorker(VaultPlace place, uint64_t rate) : place_(std::move(place)), rate_(rate) {}
+  StoreWorker(VaultPlace place, const VaultAccess& access)
+      : place_(std::move(place)), access_(access) {}
 
   void Run() {
     constexpr std::chrono::seconds kIdleTime{60};
     const TransferGate gate = [this](uint64_t bytes) { return Pass(bytes); };
-    const auto store =
-        place_.login.empty() ? NewDirectoryStore(gate) : NewSftpStore(SshCommandFor(place_), gate);
+    const auto store = place_.login.empty() ? NewDirectoryStore(gate)
+                                            : NewSftpStore(SshCommandFor(place_, access_.may_ask),
+                                                           gate, access_.patience);
     const auto has_work = [this] { return is_ended_ || !calls_.empty(); };
     std::unique_lock lock(mutex_);
     while (!is_ended_) {
@@ -72,17 +77,37 @@ class StoreWorker {
       calls_.pop_front();
       fail_running_ = std::move(call.fail);
       is_cancelled_ = false;
+      moved_at_ = steady_clock::now();
+      changed_.notify_all();
       lock.unlock();
+      store->SetBypassesCache(bypasses_cache_);
       call.run(store.get());
       lock.lock();
       fail_running_ = nullptr;
+      is_stalled_ = false;
+    }
+  }
+
+  // Fails the calls while Run() hangs in one.
+  void Watch() {
+    std::unique_lock lock(mutex_);
+    while (!is_ended_) {
+      if (!fail_running_ || is_stalled_) {
+        changed_.wait(lock);
+      } else if (const auto deadline = std::max(moved_at_, free_at_) + access_.stall;
+                 steady_clock::now() < deadline) {
+        changed_.wait_until(lock, deadline);
+      } else {
+        is_stalled_ = true;
+        FailCalls(StalledError());
+      }
     }
   }
 
   void Add(Call call) {
     const std::lock_guard lock(mutex_);
-    if (is_suspended_) {
-      call.fail();
+    if (is_suspended_ || is_stalled_) {
+      call.fail(is_suspended_ ? SuspendedError() : StalledError());
       return;
     }
     calls_.push_back(std::move(call));
@@ -94,13 +119,7 @@ class StoreWorker {
     is_suspended_ = is_suspended;
     is_ended_ = ends;
     if (is_suspended) {
-      is_cancelled_ = true;
-      if (fail_running_) {
-        fail_running_();
-      }
-      for (const Call& call : std::exchange(calls_, {})) {
-        call.fail();
-      }
+      FailCalls(SuspendedError());
     }
     changed_.notify_all();
   }
@@ -114,39 +133,56 @@ class StoreWorker {
   }
 
   uint64_t transferred_bytes() const { return transferred_bytes_; }
+  void SetBypassesCache(bool bypasses) { bypasses_cache_ = bypasses; }
 
  private:
+  // Requires the mutex.
+  void FailCalls(const Status& status) {
+    if (fail_running_ && !is_cancelled_) {
+      fail_running_(status);
+    }
+    is_cancelled_ = true;
+    for (const Call& call : std::exchange(calls_, {})) {
+      call.fail(status);
+    }
+  }
+
   Status Pass(uint64_t bytes) {
     transferred_bytes_ += bytes;
     std::unique_lock lock(mutex_);
-    if (rate_ != 0 && bytes != 0) {
+    moved_at_ = steady_clock::now();
+    if (access_.bytes_per_second != 0 && bytes != 0) {
       changed_.wait_until(lock, free_at_, [this] { return is_cancelled_; });
       free_at_ = std::max(free_at_, steady_clock::now() - std::chrono::milliseconds(50)) +
-                 std::chrono::microseconds(bytes * 1'000'000 / rate_);
+                 std::chrono::microseconds(bytes * 1'000'000 / access_.bytes_per_second);
     }
     return is_cancelled_ ? SuspendedError() : Status::Ok();
   }
 
   const VaultPlace place_;
-  const uint64_t rate_;
+  const VaultAccess access_;
+  std::atomic<bool> bypasses_cache_{false};
   std::atomic<uint64_t> transferred_bytes_{0};
 
   std::mutex mutex_;  // guards the rest
   std::condition_variable changed_;
   std::deque<Call> calls_;
-  std::function<void()> fail_running_;
-  steady_clock::time_point free_at_;  // when the bytes so far have passed at the rate
-  bool is_cancelled_ = false;         // the running call
+  std::function<void(const Status&)> fail_running_;
+  steady_clock::time_point moved_at_;  // by the running call
+  bool is_stalled_ = false;            // the running call
+  steady_clock::time_point free_at_;   // when the bytes so far have passed at the rate
+  bool is_cancelled_ = false;          // the running call
   bool is_suspended_ = false;
   bool is_ended_ = false;
 };
 
 class ThreadedStorage final : public journal::vault::Storage {
  public:
-  ThreadedStorage(const VaultPlace& place, uint64_t rate, env::Scheduler* scheduler)
+  ThreadedStorage(const VaultPlace& place, const VaultAccess& access, env::Scheduler* scheduler)
       : top_(place.path),
         scheduler_(scheduler),
-        worker_(std::make_shared<StoreWorker>(place, rate)) {
+        worker_(std::make_shared<StoreWorker>(place, access)) {
+    std::thread([worker = worker_] { worker->Watch(); }).detach();
     std::thread([worker = worker_] { worker->Run(); }).detach();
   }
   ~ThreadedStorage() override { worker_->SetSuspended(true, /*ends=*/true); }
@@ -179,6 +215,7 @@ class ThreadedStorage final : public journal::vault::Storage {
 
   uint64_t transferred_bytes() const override { return worker_->transferred_bytes(); }
   void SetSuspended(bool is_suspended) override { worker_->SetSuspended(is_suspended); }
+  void SetBypassesCache(bool bypasses) override { worker_->SetBypassesCache(bypasses); }
 
  private:
   std::string PathTo(const std::string& name) const {
@@ -193,7 +230,7 @@ class ThreadedStorage final : public journal::vault::Storage {
                         Outcome outcome = call(store);
                         worker->Deliver([&] { done.Set(std::move(outcome)); });
                       },
-                  .fail = [done] { done.Set(SuspendedError()); }});
+                  .fail = [done](const Status& status) { done.Set(status); }});
     co_return co_await done.Get();
   }
 
@@ -205,11 +242,11 @@ class ThreadedStorage final : public journal::vault::Storage {
 }  // namespace
 
 Result<std::unique_ptr<journal::vault::Storage>> OpenVaultStorage(const std::string& place,
-                                                                  uint64_t bytes_per_second,
+                                                                  const VaultAccess& access,
                                                                   env::Scheduler* scheduler) {
   KVFS_ASSIGN_OR_RETURN(const VaultPlace parsed, ParseVaultPlace(place));
   return std::unique_ptr<journal::vault::Storage>(
-      std::make_unique<ThreadedStorage>(parsed, bytes_per_second, scheduler));
+      std::make_unique<ThreadedStorage>(parsed, access, scheduler));
 }
 
 }  // namespace kvfs::tools

@@ -33,6 +33,7 @@ enum class Type : uint8_t {
 inline constexpr uint32_t kOk = 0;
 inline constexpr uint32_t kEndOfFile = 1;
 inline constexpr uint32_t kNoSuchFile = 2;
+inline constexpr uint32_t kPermissionDenied = 3;
 inline constexpr uint32_t kFailure = 4;
 
 struct Reply {

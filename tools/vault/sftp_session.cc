@@ -24,6 +24,15 @@ namespace {
 
 constexpr uint32_t kSftpVersion = 3;
 
+// Unlike an outage, these do not pass. ssh has one exit code for all failures, and does not
+// translate its messages.
+bool IsRefusalBySsh(std::string_view said) {
+  constexpr std::array kRefusals{"Permission denied", "Host key verification failed",
+                                 "Too many authentication failures", "subsystem request failed",
+                                 "Unable to negotiate"};
+  return std::ranges::any_of(kRefusals, [said](const char* text) { return said.contains(text); });
+}
+
 pid_t StartSftpProgram(std::vector<std::string> words, int socket, int errors) {
   std::vector<char*> argv;
   std::ranges::transform(words, std::back_inserter(argv), [](auto& word) { return word.data(); });
@@ -108,10 +117,12 @@ Status SftpSession::Ended() {
     ReadComplaint();
   }
   const std::string said(Trim(complaint_));
-  return Status::Unavailable(
-      said.empty()
-          ? "the connection has ended (check the network, ssh, and that the server offers SFTP)"
-          : said.substr(said.rfind('\n') + 1));
+  if (said.empty()) {
+    return Status::Unavailable(
+        "the connection has ended (check the network, ssh, and that the server offers SFTP)");
+  }
+  const std::string last_line = said.substr(said.rfind('\n') + 1);
+  return IsRefusalBySsh(said) ? Status::InvalidArgument(last_line) : Status::Unavailable(last_line);
 }
 
 Status SftpSession::TakePackets() {
@@ -158,6 +169,11 @@ Result<bool> SftpSession::Exchange() {
   std::array sources{pollfd{.fd = socket_.get(), .events = events, .revents = 0},
                      pollfd{.fd = errors_.get(), .events = POLLIN, .revents = 0}};
   if (poll(sources.data(), sources.size(), kLookMillis) <= 0) {
+    if (pid_ > 0 &&
+        waitpid(pid_, nullptr, WNOHANG) == pid_) {  // a child of it still holds the connection
+      pid_ = -1;
+      return Ended();
+    }
     return false;
   }
   if (sources[1].revents != 0) {
@@ -190,7 +206,7 @@ Result<sftp::Reply> SftpSession::Await(uint32_t id) {
     if (has_moved) {
       deadline = steady_clock::now() + kStall;
     } else if (steady_clock::now() > deadline) {
-      return Status::Unavailable("the server has stopped answering");
+      return Status(Code::kOutcomeUnknown, "the server has stopped answering");
     }
   }
   return std::move(replies_.extract(id).mapped());

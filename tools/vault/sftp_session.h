@@ -20,7 +20,8 @@ class SftpSession {
  public:
   static constexpr uint32_t kMaxPacketBytes = 1U << 20;
 
-  // Borrows the gate. Fails with kUnavailable, and with what the program has complained of.
+  // Borrows the gate. Fails with what the program has complained of: with kInvalidArgument if the
+  // login or the host's key is refused, else with kUnavailable.
   static Result<std::unique_ptr<SftpSession>> Start(std::vector<std::string> command,
                                                     const TransferGate* gate);
   SftpSession(const SftpSession&) = delete;

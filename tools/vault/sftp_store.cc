@@ -6,6 +6,7 @@
 #include <map>
 #include <ranges>
 #include <span>
+#include <thread>
 #include <utility>
 
 #include "tools/vault/blocking_store.h"
@@ -43,8 +44,11 @@ Status Expect(const Reply& reply, Type type, const std::string& action, const st
     return Status::IoError(what + "its reply makes no sense");
   }
   // The protocol has no code for a full disk.
-  if (reply.code == sftp::kFailure && action == "write") {
+  if (reply.code == sftp::kFailure && (action == "write" || action == "create")) {
     return Status::NoSpace(what + "its disk or the account's quota may be full");
+  }
+  if (reply.code == sftp::kPermissionDenied) {
+    return Status::InvalidArgument(what + "Permission denied");
   }
   return {reply.code == sftp::kNoSuchFile ? Code::kNotFound : Code::kIoError,
           what + reply.text.substr(0, 200)};
@@ -52,14 +56,14 @@ Status Expect(const Reply& reply, Type type, const std::string& action, const st
 
 class SftpStore final : public BlockingStore {
  public:
-  SftpStore(std::vector<std::string> command, TransferGate gate)
-      : command_(std::move(command)), gate_(std::move(gate)) {}
+  SftpStore(std::vector<std::string> command, TransferGate gate, std::chrono::seconds patience)
+      : command_(std::move(command)), gate_(std::move(gate)), patience_(patience) {}
 
   Result<Listing> List(const std::string& directory) override {
-    return InSession([&] { return ListEntries(directory); });
+    return Repeating([&] { return ListEntries(directory); });
   }
   Result<Pieces> ReadRanges(const std::vector<FileRange>& ranges) override {
-    return InSession([&]() -> Result<Pieces> {
+    return Repeating([&]() -> Result<Pieces> {
       Pieces pieces;
       while (pieces.size() < ranges.size()) {
         KVFS_RETURN_IF_ERROR(ReadSomeFiles(std::span(ranges).subspan(pieces.size()), &pieces));
@@ -74,7 +78,7 @@ class SftpStore final : public BlockingStore {
   Status MakeDirectory(const std::string& directory) override {
     return InSession([&]() -> Status {
       const uint32_t making =
-          session_->Send(Type::kMakeDirectory, String(directory) + WithMode(0770));
+          session_->Send(Type::kMakeDirectory, String(directory) + WithMode(0775));
       const uint32_t looking = session_->Send(Type::kStat, String(directory));
       KVFS_ASSIGN_OR_RETURN(const Reply made, session_->Await(making));
       KVFS_ASSIGN_OR_RETURN(const Reply found, session_->Await(looking));
@@ -124,11 +128,36 @@ class SftpStore final : public BlockingStore {
   std::invoke_result_t<Call> InSession(Call call) {
     if (session_ == nullptr) {
       KVFS_ASSIGN_OR_RETURN(session_, SftpSession::Start(command_, &gate_));
+      has_connected_ = true;
     }
     auto outcome = call();
     session_->ForgetOpen();
     if (const Status status = StatusIn(outcome); !status.ok() && status.code() != Code::kNotFound) {
       session_.reset();
+    }
+    return outcome;
+  }
+
+  // For calls that change nothing. A visit begins with one, and so renews a session that the server
+  // has closed for being idle.
+  template <typename Call>
+  std::invoke_result_t<Call> Repeating(Call call) {
+    const auto has_broken = [this](const auto& outcome) {
+      const Code code = outcome.status().code();
+      return (code == Code::kUnavailable || code == Code::kOutcomeUnknown) && gate_(0).ok();
+    };
+    const bool was_open = session_ != nullptr;
+    auto outcome = InSession(call);
+    if (was_open && has_broken(outcome)) {
+      outcome = InSession(call);
+    }
+    const auto deadline = std::chrono::steady_clock::now() + patience_;
+    while (has_connected_ && has_broken(outcome) && std::chrono::steady_clock::now() < deadline) {
+      std::this_thread::sleep_for(std::chrono::seconds(2));
+      outcome = InSession(call);
+    }
+    if (has_broken(outcome)) {
+      has_connected_ = false;  // the calls that are queued must not each wait as long
     }
     return outcome;
   }
@@ -266,7 +295,7 @@ class SftpStore final : public BlockingStore {
   Status WriteNew(const std::string& path, ByteView content) {
     const uint32_t looking = session_->Send(Type::kStat, String(path));
     const uint32_t opening =
-        session_->Send(Type::kOpen, String(path) + Number32(kOpenToCreate) + WithMode(0660));
+        session_->Send(Type::kOpen, String(path) + Number32(kOpenToCreate) + WithMode(0664));
     KVFS_ASSIGN_OR_RETURN(const Reply found, session_->Await(looking));
     const Result<Reply> opened = Finish(opening, Type::kHandle, "create", path);
     if (!opened.ok()) {
@@ -316,13 +345,16 @@ class SftpStore final : public BlockingStore {
 
   const std::vector<std::string> command_;
   const TransferGate gate_;
+  const std::chrono::seconds patience_;
+  bool has_connected_ = false;
   std::unique_ptr<SftpSession> session_;  // null while it is not connected
 };
 
 }  // namespace
 
-std::unique_ptr<BlockingStore> NewSftpStore(std::vector<std::string> command, TransferGate gate) {
-  return std::make_unique<SftpStore>(std::move(command), std::move(gate));
+std::unique_ptr<BlockingStore> NewSftpStore(std::vector<std::string> command, TransferGate gate,
+                                            std::chrono::seconds patience) {
+  return std::make_unique<SftpStore>(std::move(command), std::move(gate), patience);
 }
 
 }  // namespace kvfs::tools

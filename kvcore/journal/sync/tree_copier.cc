@@ -1,5 +1,7 @@
 #include "kvcore/journal/sync/tree_copier.h"
 
+#include <cassert>
+
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/model/pk_items.h"
@@ -177,10 +179,7 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
     co_return Status::Ok();  // from another peer
   }
   pb::TreeRequest request;
-  {
-    const std::lock_guard lock(mutex_);
-    request.set_copy(journal->actor() + ++copies_);
-  }
+  request.set_copy(NewCopyId());
   // The old tree stays until a peer has answered.
   is_asking_ = true;
   Result<pb::TreePage> first = co_await AskFor(peer, request);
@@ -198,24 +197,57 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
         "this machine has unsent changes from before its conversion, which the cluster "
         "reached without it; copy them out, and join again with an empty data directory");
   }
+  const PageSource pages = [&](uint64_t number) {
+    request.set_page(number);
+    return AskFor(peer, request);
+  };
+  Copy copy{request.copy(), records, std::move(floor), order, digest};
+  co_return co_await Replace(std::move(copy), std::move(page), &pages);
+}
+
+Task<Status> TreeCopier::CopyStored(const PageSource* pages, Frontier records, Frontier floor) {
+  Journal* const journal = shared_.journal;
+  assert(shared_.base->is_retired());
+  const auto guard = co_await journal->LockWrites();
+  const Journal::Extent extent = journal->extent();
+  if (journal->has_tree() && CoversAll(extent.applied, floor)) {
+    co_return Status::Ok();  // from a peer
+  }
+  if (!CoversAll(records, extent.floor)) {
+    co_return Status::Busy("changes have settled meanwhile");
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(pb::TreePage page, co_await (*pages)(0));
+  // Each record advances the Lamport clock by one at most.
+  const uint64_t order = extent.order + Distance(floor, extent.applied);
+  Copy copy{
+      .id = NewCopyId(), .records = std::move(records), .floor = std::move(floor), .order = order};
+  co_return co_await Replace(std::move(copy), std::move(page), pages);
+}
+
+uint64_t TreeCopier::NewCopyId() {
+  const std::lock_guard lock(mutex_);
+  return shared_.journal->actor() + ++copies_;
+}
+
+Task<Status> TreeCopier::Replace(Copy copy, pb::TreePage page, const PageSource* pages) {
+  Journal* const journal = shared_.journal;
   // A machine that has been in use may have renamed a deleted file, which then needs its bytes.
   const std::unique_ptr<client::CopyFilter> filter =
       journal->is_complete() ? nullptr : journal->tree()->rules()->NewCopyFilter();
   const Status sealed = co_await journal->SealLocked();
   KVFS_CO_RETURN_IF_ERROR(sealed);
   KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());
-  KVFS_CO_RETURN_IF_ERROR(shared_.base->Retire(digest));
+  KVFS_CO_RETURN_IF_ERROR(shared_.base->Retire(copy.digest));
   Status status = co_await EraseTree();
-  while (status.ok()) {
-    status = co_await StorePage(&page, request.copy(), filter.get());
+  for (uint64_t next = 1; status.ok(); ++next) {
+    status = co_await StorePage(&page, copy.id, filter.get());
     if (!status.ok() || !page.more()) {
       break;
     }
-    request.set_page(request.page() + 1);
-    KVFS_CO_ASSIGN_OR_RETURN(page, co_await AskFor(peer, request));
+    KVFS_CO_ASSIGN_OR_RETURN(page, co_await (*pages)(next));
   }
   KVFS_CO_RETURN_IF_ERROR(status);
-  co_return journal->AdoptTree(records, floor, order);
+  co_return journal->AdoptTree(copy.records, copy.floor, copy.order);
 }
 
 }  // namespace kvfs::journal

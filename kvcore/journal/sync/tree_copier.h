@@ -29,6 +29,9 @@ class TreeCopier {
   // a base, which is then retired with the peer's `digest`. `order` is a Lamport time after those
   // records. A copy that fails leaves the node without a tree.
   Task<Status> CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order, uint64_t digest);
+  // The same for the tree of a vault, which holds `records`. This node's base is retired already.
+  using PageSource = std::function<Task<Result<pb::TreePage>>(uint64_t number)>;
+  Task<Status> CopyStored(const PageSource* pages, Frontier records, Frontier floor);
   // Fails with kUnavailable if this node has no tree to give now, or no longer has that snapshot.
   Task<Result<pb::TreePage>> Serve(env::NodeId from, pb::TreeRequest request);
   // Releases the snapshots that nobody has asked for lately.
@@ -42,6 +45,17 @@ class TreeCopier {
     std::unique_ptr<replication::StoreIterator> rows;
   };
 
+  struct Copy {
+    uint64_t id = 0;
+    Frontier records{};
+    Frontier floor{};
+    uint64_t order = 0;
+    uint64_t digest = 0;
+  };
+
+  uint64_t NewCopyId();
+  // Replaces the tree, beginning with the first page. Requires the write lock.
+  Task<Status> Replace(Copy copy, pb::TreePage page, const PageSource* pages);
   Task<Status> EraseTree();
   Task<Result<pb::TreePage>> AskFor(env::NodeId peer, pb::TreeRequest request);
   // `filter` may be null.

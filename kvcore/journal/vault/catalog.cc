@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kvcore/journal/vault/root.h"
+
 namespace kvfs::journal::vault {
 namespace {
 
@@ -131,6 +133,15 @@ Status Catalog::MarkDamaged(const std::string& path) {
   return Put(path, std::move(file));
 }
 
+Status Catalog::Distrust(const std::string& path, uint64_t size) {
+  pb::KnownFile file;
+  file.set_size(size);
+  file.set_seen_millis(clock_->WallNanos() / 1'000'000);
+  file.set_is_torn(true);
+  file.set_is_distrusted(true);
+  return Put(path, std::move(file));
+}
+
 Status Catalog::PruneIndex() {
   constexpr size_t kEntriesPerBatch = 1024;
   const auto rows = notes_->Scan(Note::kChunk);
@@ -156,7 +167,7 @@ Task<Result<Catalog::Listing>> Catalog::List(std::string directory) {
   Listing listing;
   if (listed.status().code() == Code::kNotFound) {
     // A disk that was pulled has lost nothing.
-    const Result<Bytes> root = co_await storage_->Read(kRootPath, 0, 1);
+    const Result<Bytes> root = co_await ReadRoot(storage_);
     KVFS_CO_RETURN_IF_ERROR(root.status());
     co_return listing;
   }
@@ -201,6 +212,9 @@ Task<Result<bool>> Catalog::ReadTrailer(std::string path, pb::Trailer* trailer) 
 
 bool Catalog::IsNew(const std::string& path, uint64_t size) const {
   const auto known = files_.find(path);
+  if (known != files_.end() && known->second.is_distrusted()) {
+    return false;
+  }
   // A torn file may be one that is still arriving.
   const bool is_read =
       known != files_.end() && known->second.size() == size && IsReadable(known->second);
@@ -226,18 +240,36 @@ Task<Status> Catalog::Learn(const Listing* listing) {
     KVFS_CO_ASSIGN_OR_RETURN(Pieces ends, co_await storage_->ReadRanges(ranges));
     for (size_t i = 0; i < ranges.size(); ++i) {
       const std::string& path = ranges[i].path;
-      Result<std::optional<Bytes>> tail = std::optional<Bytes>();
-      if (ends[i].ok()) {
-        tail = co_await CompleteTail(path, listing->at(path), std::move(*ends[i]));
+      Status learnt = ends[i].status();
+      if (learnt.ok()) {
+        learnt = co_await LearnFile(path, listing->at(path), std::move(*ends[i]));
       }
-      if (!ends[i].ok() || tail.status().code() == Code::kNotFound) {
-        continue;  // another machine has just freed it
+      if (learnt.code() != Code::kNotFound) {  // else another machine has just freed it
+        KVFS_CO_RETURN_IF_ERROR(learnt);
       }
-      KVFS_CO_RETURN_IF_ERROR(tail.status());
-      KVFS_CO_RETURN_IF_ERROR(TakeTail(path, listing->at(path), *tail));
     }
   }
   co_return Status::Ok();
+}
+
+Task<Result<std::optional<Bytes>>> Catalog::ReadCopyOfTail(std::string path, uint64_t size) {
+  constexpr uint64_t kSearchedBytes = 4U << 20;
+  const uint64_t searched = std::min(size, kSearchedBytes);
+  KVFS_CO_ASSIGN_OR_RETURN(const Bytes end,
+                           co_await storage_->Read(path, size - searched, searched));
+  co_return end.size() == searched ? FindCopyOfTail(path, end) : std::nullopt;
+}
+
+Task<Status> Catalog::LearnFile(std::string path, uint64_t size, Bytes end) {
+  KVFS_CO_ASSIGN_OR_RETURN(auto tail, co_await CompleteTail(path, size, std::move(end)));
+  const auto known = files_.find(path);
+  const bool was_searched = known != files_.end() && known->second.size() == size;
+  if (tail.has_value() || was_searched || size % kPaddingUnit != 0) {
+    co_return TakeTail(path, size, tail);
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(tail, co_await ReadCopyOfTail(path, size));
+  KVFS_CO_RETURN_IF_ERROR(TakeTail(path, size, tail));
+  co_return tail.has_value() ? MarkDamaged(path) : Status::Ok();
 }
 
 Status Catalog::TakeTail(const std::string& path, uint64_t size, const std::optional<Bytes>& tail) {

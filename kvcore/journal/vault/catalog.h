@@ -45,6 +45,8 @@ class Catalog {
   // Only for a file that no checkpoint in the vault retires.
   Status UnmarkRetired(const std::string& path);
   Status MarkDamaged(const std::string& path);
+  // Treats a file as torn for good, because writing it has failed.
+  Status Distrust(const std::string& path, uint64_t size);
   // Erases the index entries of forgotten files.
   Status PruneIndex();
 
@@ -68,6 +70,9 @@ class Catalog {
   Task<Status> Learn(const Listing* listing);
   // Reads what `end` lacks of the file's tail. Returns nullopt if the file is torn.
   Task<Result<std::optional<Bytes>>> CompleteTail(std::string path, uint64_t size, Bytes end);
+  // Does what it can with the end of a new file.
+  Task<Status> LearnFile(std::string path, uint64_t size, Bytes end);
+  Task<Result<std::optional<Bytes>>> ReadCopyOfTail(std::string path, uint64_t size);
   Status TakeTail(const std::string& path, uint64_t size, const std::optional<Bytes>& tail);
   // Keeps a former member's file as *void*, so that a checkpoint retires it. Forgets any other.
   Status Refuse(const std::string& path, uint64_t size, ByteView key_id);

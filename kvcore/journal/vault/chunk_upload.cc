@@ -54,7 +54,17 @@ Task<Result<Bytes>> ChunkUpload::AddChunk(client::ChunkDrop chunk, BatchWriter* 
   if (is_there && chunk.ref.level == 0) {
     co_return Bytes();
   }
+  const bool is_deferred = findings->defers_new_chunks && !is_there && copies.all.empty();
+  if (is_deferred) {
+    findings->incomplete.insert({.home = chunk.ref.home, .ino = chunk.ref.ino});
+  }
+  if (is_deferred && chunk.ref.level == 0) {
+    co_return Bytes();
+  }
   Result<Bytes> data = host_->shared.journal->store()->Get(replication::ChunkDataKey(chunk.id));
+  if (data.status().code() == Code::kNotFound && copies.is_reliable) {
+    data = co_await archive_->reader.ReadChunk(id);  // a node that has yet to arrive here
+  }
   if (data.status().code() == Code::kNotFound || data.status().code() == Code::kCorruption) {
     KVFS_CO_ASSIGN_OR_RETURN(const bool is_named, host_->keeper->MayName(chunk));
     if (is_named) {  // else a later record has dropped it
@@ -65,7 +75,7 @@ Task<Result<Bytes>> ChunkUpload::AddChunk(client::ChunkDrop chunk, BatchWriter* 
   }
   KVFS_CO_RETURN_IF_ERROR(data.status());
   Bytes node = chunk.ref.level > 0 ? *data : Bytes();
-  if (!is_there) {
+  if (!is_there && !is_deferred) {
     const Status added = co_await writer->AddChunk(id, std::move(*data));
     KVFS_CO_RETURN_IF_ERROR(added);
   }

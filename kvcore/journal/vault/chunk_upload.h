@@ -27,6 +27,7 @@ class ChunkUpload {
     std::set<client::ChunkRef> incomplete;  // files with content that is neither here nor there
     std::set<client::ChunkRef> withheld;    // files that may lack inline bytes here
     bool needs_retired = false;             // the only copy of a chunk is in such a file
+    bool defers_new_chunks = false;         // set by the caller; their files count as incomplete
   };
 
   ChunkUpload(const Host* host, Archive* archive) : host_(host), archive_(archive) {}

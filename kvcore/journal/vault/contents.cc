@@ -1,6 +1,7 @@
 #include "kvcore/journal/vault/contents.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "kvcore/model/messages.h"
@@ -35,46 +36,67 @@ std::set<std::string> FilesWithMessagesOf(const pb::Batch& batch) {
   return paths;
 }
 
-std::vector<std::string> CountingBatches(const Files& files, bool takes_incomplete) {
-  const auto is_sound = [&](const std::string& path) {
+void KeepTwins(const Files& files, std::vector<std::string>* batches) {
+  std::map<uint64_t, int> copies;
+  for (const std::string& path : *batches) {
+    ++copies[files.at(path).batch().id()];
+  }
+  std::erase_if(*batches,
+                [&](const std::string& path) { return copies[files.at(path).batch().id()] < 2; });
+}
+
+std::vector<std::string> CountingBatches(const Files& files, const Selection& selection) {
+  const bool is_lenient = selection.rule == Selection::Rule::kReadable;
+  const auto is_usable = [&](const std::string& path) {
     const auto file = files.find(path);
-    return file != files.end() && IsReadable(file->second) && !file->second.is_damaged();
+    return file != files.end() && IsReadable(file->second) &&
+           (is_lenient || !file->second.is_damaged());
   };
   const auto is_visible = [&](const std::string& path) {
     return files.contains(path) && IsReadable(files.at(path));
   };
-  std::vector<std::string> readable;
+  std::vector<std::pair<int64_t, std::string>> readable;  // with the time
   std::map<env::NodeId, int64_t> complete_until;
   for (const auto& [path, file] : files) {
-    if (!file.has_batch() || !is_sound(path) ||
-        !std::ranges::all_of(FilesWithMessagesOf(file.batch()), is_sound)) {
+    if (!file.has_batch() || file.millis() > selection.until_millis ||
+        selection.left_out.contains(path) || !is_usable(path) ||
+        !std::ranges::all_of(FilesWithMessagesOf(file.batch()), is_usable)) {
       continue;
     }
-    readable.push_back(path);
-    if (takes_incomplete || std::ranges::all_of(file.batch().packs(), is_visible)) {
+    readable.emplace_back(file.millis(), path);
+    if (is_lenient || std::ranges::all_of(file.batch().packs(), is_visible)) {
       complete_until[file.writer()] = std::max(complete_until[file.writer()], file.millis());
     }
   }
-  // The packs of an earlier batch may have been freed, or lost and uploaded again.
-  std::erase_if(readable, [&](const std::string& path) {
-    return files.at(path).millis() > complete_until[files.at(path).writer()];
+  std::ranges::sort(readable);
+  std::vector<std::string> batches;
+  for (auto& [millis, path] : readable) {
+    // The packs of an earlier batch may have been freed, or lost and uploaded again.
+    if (millis <= complete_until[files.at(path).writer()]) {
+      batches.push_back(std::move(path));
+    }
+  }
+  if (selection.rule == Selection::Rule::kTwice) {
+    KeepTwins(files, &batches);
+  }
+  return batches;
+}
+
+bool AddsTo(const Frontier& records, const pb::Batch& batch) {
+  return std::ranges::any_of(batch.records(), [&](const auto& one) {
+    return one.count() > CountOf(records, one.actor());
   });
-  std::ranges::stable_sort(readable, {},
-                           [&](const std::string& path) { return files.at(path).millis(); });
-  return readable;
 }
 
 // Extends a chain as far as the batches lead.
-void Extend(const Files& files, Contents* contents) {
+void Extend(const Files& files, const std::vector<std::string>& batches,
+            std::vector<std::string>* chain, Frontier* records) {
   for (bool has_grown = true; std::exchange(has_grown, false);) {
-    for (const std::string& path : contents->batches) {
+    for (const std::string& path : batches) {
       const pb::Batch& batch = files.at(path).batch();
-      const bool adds = std::ranges::any_of(batch.records(), [&](const auto& one) {
-        return one.count() > CountOf(contents->records, one.actor());
-      });
-      if (adds && CoversAll(contents->records, BaseOf(batch))) {
-        JoinInto(&contents->records, RecordsOf(batch));
-        contents->chain.push_back(path);
+      if (AddsTo(*records, batch) && CoversAll(*records, BaseOf(batch))) {
+        JoinInto(records, RecordsOf(batch));
+        chain->push_back(path);
         has_grown = true;
       }
     }
@@ -94,32 +116,75 @@ void SetFrontiers(const Frontier& records, const Frontier& base, const Frontier&
   ListBehind(records, floor, batch->mutable_floor());
 }
 
-Contents Summarize(const Files& files, bool takes_incomplete) {
+Contents Summarize(const Files& files, const Selection& selection) {
   Contents best;
-  best.batches = CountingBatches(files, takes_incomplete);
+  best.batches = CountingBatches(files, selection);
   for (const std::string& path : best.batches) {
     best.latest[files.at(path).writer()] = path;
   }
-  for (const std::string& path : std::vector(best.batches)) {
+  const auto adds = [&](const std::string& path) {
+    return AddsTo(best.records, files.at(path).batch());
+  };
+  // The latest checkpoint usually leads to all records, however many earlier ones are kept.
+  for (const std::string& path : best.batches | std::views::reverse) {
     const pb::Batch& batch = files.at(path).batch();
     if (!IsCheckpoint(batch)) {
       continue;
     }
-    Contents next{best.batches, {path}, RecordsOf(batch), best.latest};
-    Extend(files, &next);
-    if (Distance(next.records, best.records) >= Distance(best.records, next.records)) {
-      best = std::move(next);
+    std::vector<std::string> chain{path};
+    Frontier records = RecordsOf(batch);
+    Extend(files, best.batches, &chain, &records);
+    if (best.chain.empty() || Distance(records, best.records) > Distance(best.records, records)) {
+      best.chain = std::move(chain);
+      best.records = std::move(records);
+    }
+    if (std::ranges::none_of(best.batches, adds)) {
+      break;
     }
   }
   return best;
 }
 
-std::vector<std::string> DoomedBy(const pb::Batch& checkpoint, const Files& files) {
+std::vector<std::string> BatchesAfter(const Frontier& applied, const Files& files,
+                                      const Contents& contents) {
+  std::vector<std::string> batches;
+  Frontier records = applied;
+  Extend(files, contents.batches, &batches, &records);
+  return batches;
+}
+
+bool IsReplaced(const std::string& path, const pb::Batch& batch, const Files& files,
+                const Contents& contents) {
+  return std::ranges::any_of(contents.batches, [&](const std::string& later) {
+    const pb::Batch& report = files.at(later).batch();
+    return (std::ranges::contains(report.damaged(), path) ||
+            std::ranges::contains(report.retired(), path)) &&
+           CoversAll(RecordsOf(report), RecordsOf(batch));
+  });
+}
+
+std::set<std::string> RetiredBefore(int64_t millis, const Files& files, const Contents& contents) {
+  std::set<std::string> retired;
+  for (const std::string& path : contents.batches) {
+    if (const pb::KnownFile& file = files.at(path); file.millis() < millis) {
+      retired.insert_range(file.batch().retired());
+    }
+  }
+  return retired;
+}
+
+std::vector<std::string> DoomedBy(const pb::KnownFile& checkpoint, const Files& files,
+                                  const Retention& retention) {
   std::set<std::string> doomed;
-  for (const std::string& path : checkpoint.retired()) {
+  for (const std::string& path : checkpoint.batch().retired()) {
+    const auto found = files.find(path);
+    if (found == files.end()) {
+      continue;
+    }
+    const pb::KnownFile& file = found->second;
+    const bool is_needed = IsReadable(file) && retention.Needs(file.millis(), checkpoint.millis());
     // A batch that was retired as void may have come to count.
-    if (files.contains(path) &&
-        CoversAll(RecordsOf(checkpoint), RecordsOf(files.at(path).batch()))) {
+    if (!is_needed && CoversAll(RecordsOf(checkpoint.batch()), RecordsOf(file.batch()))) {
       doomed.insert(path);
     }
   }

@@ -9,6 +9,7 @@
 
 #include "kvcore/env/message_bus.h"
 #include "kvcore/journal/log/frontier.h"
+#include "kvcore/journal/vault/retention.h"
 #include "kvcore/proto/vault.pb.h"
 
 namespace kvfs::journal::vault {
@@ -39,12 +40,34 @@ struct Contents {
   std::map<env::NodeId, std::string> latest;  // the last batch of each writer
 };
 
-// A writer's last batch counts only once all its packs are visible, unless `takes_incomplete`.
-Contents Summarize(const Files& files, bool takes_incomplete = false);
+// Which batches count.
+struct Selection {
+  enum class Rule : uint8_t {
+    kSound,     // without known damage; a writer's last one only once all its packs are visible
+    kTwice,     // those of them whose twin is sound too
+    kReadable,  // all whose messages may be readable, whatever has become of their chunks
+  };
+  Rule rule = Rule::kSound;
+  int64_t until_millis = INT64_MAX;
+  std::set<std::string> left_out{};
+};
+Contents Summarize(const Files& files, const Selection& selection = {});
 
-// Returns the files that a checkpoint has retired and that are still there, packs first. It leaves
-// out a batch with further records, and a pack with messages of a batch that stays.
-std::vector<std::string> DoomedBy(const pb::Batch& checkpoint, const Files& files);
+// Returns the batches that lead on from `applied`, in an order in which they apply.
+std::vector<std::string> BatchesAfter(const Frontier& applied, const Files& files,
+                                      const Contents& contents);
+// Whether a machine with the records of `batch` has noticed that the file at `path` is damaged,
+// lost or retired, and so has uploaded all that it had and needed of it.
+bool IsReplaced(const std::string& path, const pb::Batch& batch, const Files& files,
+                const Contents& contents);
+
+// Returns the files that a checkpoint has retired, that are still there, and that no kept state
+// needs, packs first. It leaves out a batch with further records, and a pack with messages of a
+// batch that stays.
+std::vector<std::string> DoomedBy(const pb::KnownFile& checkpoint, const Files& files,
+                                  const Retention& retention);
+// Returns the files that the checkpoints from before a time have retired.
+std::set<std::string> RetiredBefore(int64_t millis, const Files& files, const Contents& contents);
 // Returns the users that may still need them.
 std::set<env::NodeId> AwaitedFor(const pb::Batch& checkpoint, const std::set<env::NodeId>& users,
                                  const Files& files, const Contents& contents,

@@ -68,14 +68,37 @@ TEST_F(VaultContents, PackWithMessagesOfALivingBatchIsNotDoomed) {
   for (const char* const path : {"log/old", "packs/p", "packs/q", "packs/gone"}) {
     checkpoint->add_retired(path);
   }
-  EXPECT_THAT(DoomedBy(*checkpoint, files_), ElementsAre("packs/q", "log/old"));
+  EXPECT_THAT(DoomedBy(files_["log/c"], files_, {}), ElementsAre("packs/q", "log/old"));
 }
 
 TEST_F(VaultContents, BatchWithFurtherRecordsIsNotDoomed) {
   AddBatch("log/further", 2, 4);
   pb::Batch* const checkpoint = AddCheckpoint("log/c", 2);
   checkpoint->add_retired("log/further");
-  EXPECT_THAT(DoomedBy(*checkpoint, files_), IsEmpty());
+  EXPECT_THAT(DoomedBy(files_["log/c"], files_, {}), IsEmpty());
+}
+
+TEST_F(VaultContents, FileOfAnEarlierDayStaysForThePeriod) {
+  millis_ = 10 * kDayMillis;
+  AddBatch("log/yesterday", 0, 2);
+  millis_ += kDayMillis;
+  AddBatch("log/today", 2, 4);
+  pb::Batch* const checkpoint = AddCheckpoint("log/c", 4);
+  checkpoint->add_retired("log/yesterday");
+  checkpoint->add_retired("log/today");
+  const auto doomed_after = [&](int64_t days) {
+    const auto retention = Retention::For(30 * kDayMillis, millis_ + (days * kDayMillis), 0);
+    return DoomedBy(files_["log/c"], files_, retention);
+  };
+  EXPECT_THAT(doomed_after(29), ElementsAre("log/today"));
+  EXPECT_THAT(doomed_after(31), ElementsAre("log/yesterday", "log/today"));
+}
+
+TEST_F(VaultContents, RecoveryTakesABatchWhosePackIsGone) {
+  AddCheckpoint("log/a", 2);
+  AddBatch("log/b", 2, 4)->add_packs("packs/gone");
+  EXPECT_THAT(Summarize(files_, {.rule = Selection::Rule::kReadable}).chain,
+              ElementsAre("log/a", "log/b"));
 }
 
 TEST_F(VaultContents, ReleaseCountsOnceItsRecordsAreHere) {

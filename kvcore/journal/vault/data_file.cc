@@ -1,6 +1,7 @@
 #include "kvcore/journal/vault/data_file.h"
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "kvcore/base/coding.h"
@@ -14,9 +15,10 @@ namespace {
 constexpr size_t kFileSaltBytes = 16;
 constexpr size_t kFooterBytes =
     kKeyIdBytes + 2 * kFileSaltBytes + sizeof(uint32_t) + kSignatureBytes;
-constexpr size_t kPaddingUnit = 4096;
 constexpr char kPlainItem = 0;
 constexpr char kCompressedItem = 1;
+
+size_t PaddingAfter(size_t size) { return (kPaddingUnit - (size % kPaddingUnit)) % kPaddingUnit; }
 
 bool IsBounded(const pb::Item& item) {
   return item.digest().size() == kKeyBytes && item.size() <= kMaxItemBytes &&
@@ -55,18 +57,31 @@ DataFile DataFileBuilder::Finish(int64_t millis, std::optional<pb::Batch> batch,
   if (batch.has_value()) {
     *trailer_.mutable_batch() = std::move(*batch);
   }
-  const size_t start = content_.size();
+  // The tail is the only index of the chunks, so a copy precedes it, in sectors of its own.
+  const bool has_copy = !trailer_.chunks().empty();
+  if (has_copy) {
+    const size_t padding = PaddingAfter(content_.size());
+    Bytes noise;  // zeros would show the exact size of the content
+    Seal(Derive(file_key_, "padding", DigestOf(trailer_.SerializeAsString())), 0,
+         Bytes(padding, '\0'), &noise);
+    content_.append(noise, 0, padding);
+  }
   Bytes plain;
   PutLengthPrefixed(&plain, trailer_.SerializeAsString());
-  const size_t unpadded = start + plain.size() + kTagBytes + kFooterBytes;
-  plain.append((kPaddingUnit - unpadded % kPaddingUnit) % kPaddingUnit, '\0');
+  plain.append(PaddingAfter(content_.size() + plain.size() + kTagBytes + kFooterBytes), '\0');
+  const size_t start = content_.size() + (has_copy ? plain.size() + kTagBytes + kFooterBytes : 0);
   const Bytes trailer_salt = Derive(file_key_, "salt", DigestOf(plain)).substr(0, kFileSaltBytes);
-  Seal(Derive(file_key_, "trailer", trailer_salt), start, plain, &content_);
-  content_ += key_.key.id() + salt_ + trailer_salt;
-  PutFixed32(&content_, static_cast<uint32_t>(plain.size() + kTagBytes));
-  content_ += Sign(key_.signing_seed, ByteView(content_).substr(start));
-  std::string path = PathOf(trailer_.has_batch() ? kLogDirectory : kPacksDirectory,
-                            ByteView(content_).substr(start));
+  Bytes tail;
+  Seal(Derive(file_key_, "trailer", trailer_salt), start, plain, &tail);
+  tail += key_.key.id() + salt_ + trailer_salt;
+  PutFixed32(&tail, static_cast<uint32_t>(plain.size() + kTagBytes));
+  tail += Sign(key_.signing_seed, tail);
+  if (has_copy) {
+    content_ += tail;
+  }
+  assert(content_.size() == start);
+  content_ += tail;
+  std::string path = PathOf(trailer_.has_batch() ? kLogDirectory : kPacksDirectory, tail);
   *content = std::move(content_);
   return {std::move(path), std::move(file_key_), std::move(trailer_)};
 }
@@ -84,6 +99,15 @@ std::optional<Bytes> KeyIdOf(const std::string& path, ByteView tail) {
     return std::nullopt;
   }
   return Bytes(tail.substr(tail.size() - kFooterBytes, kKeyIdBytes));
+}
+
+std::optional<Bytes> FindCopyOfTail(const std::string& path, ByteView end) {
+  for (size_t size = kPaddingUnit; 2 * size <= end.size(); size += kPaddingUnit) {
+    if (const ByteView copy = end.substr(end.size() - (2 * size), size); KeyIdOf(path, copy)) {
+      return Bytes(copy);
+    }
+  }
+  return std::nullopt;
 }
 
 Result<DataFile> OpenTail(const std::string& path, uint64_t file_size, ByteView tail,

@@ -16,6 +16,7 @@ namespace kvfs::journal::vault {
 inline constexpr char kPacksDirectory[] = "packs";
 inline constexpr char kLogDirectory[] = "log";
 inline constexpr size_t kKeyIdBytes = 16;
+inline constexpr size_t kPaddingUnit = 4096;  // a sector
 inline constexpr size_t kMaxItemBytes = 32U << 20;
 
 struct WritingKey {
@@ -55,6 +56,8 @@ class DataFileBuilder {
 std::optional<uint64_t> TailBytes(ByteView end);
 // Returns the id of the file's key, or nullopt if the tail does not fit the name: it is *torn*.
 std::optional<Bytes> KeyIdOf(const std::string& path, ByteView tail);
+// Returns the copy of the tail that a file with chunks has, if `end` includes it.
+std::optional<Bytes> FindCopyOfTail(const std::string& path, ByteView end);
 // Fails with kCorruption unless the key's writer has made the file. Requires that it is not torn.
 Result<DataFile> OpenTail(const std::string& path, uint64_t file_size, ByteView tail,
                           const pb::Key& key);

@@ -122,12 +122,19 @@ TEST_F(VaultFormats, DataFileShowsNothingAndNoticesAnyChange) {
   const std::string path = builder.Finish(1, std::nullopt, &file).path;
 
   EXPECT_EQ(ReadBack(path, file, writing.key), data);
-  EXPECT_EQ(file.size(), 4096U);
+  ASSERT_EQ(file.size(), 3 * kPaddingUnit);  // the item, and the tail twice
   EXPECT_FALSE(file.contains("plain") || file.contains(DigestOf(data)));
+  EXPECT_FALSE(file.contains(Bytes(16, '\0')));
+  const size_t item_bytes = 1 + data.size() + kTagBytes;
   for (size_t i = 0; i < file.size(); i += 7) {
     Bytes altered = file;
     altered[i] ^= 1;
-    EXPECT_EQ(ReadBack(path, altered, writing.key), std::nullopt) << i;
+    const bool is_in_tail = i >= 2 * kPaddingUnit;
+    const bool is_in_copy = !is_in_tail && i >= kPaddingUnit;
+    EXPECT_EQ(ReadBack(path, altered, writing.key),
+              i < item_bytes || is_in_tail ? std::nullopt : std::optional(data))
+        << i;
+    EXPECT_EQ(FindCopyOfTail(path, altered).has_value(), !is_in_copy) << i;
     EXPECT_EQ(ReadBack(path, file.substr(0, i), writing.key), std::nullopt) << i;
   }
 }
@@ -143,7 +150,7 @@ TEST_F(VaultFormats, TwoRunsOfASnapshotShareNoKeyStreamInADataFile) {
   Bytes other;
   first.Finish(1, std::nullopt, &one);
   second.Finish(1, std::nullopt, &other);
-  constexpr size_t kBeforeFooter = 3900;  // the item, and the trailer with its padding
+  constexpr size_t kBeforeFooter = kPaddingUnit + 3900;  // the item and the trailer, with padding
   EXPECT_FALSE(ShareABlock(one.substr(0, kBeforeFooter), other));
 }
 

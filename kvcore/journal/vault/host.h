@@ -7,11 +7,11 @@
 #include "kvcore/journal/content/drop_queue.h"
 #include "kvcore/journal/state/log_syncer.h"
 #include "kvcore/journal/sync/record_stash.h"
+#include "kvcore/journal/sync/tree_copier.h"
 #include "kvcore/journal/vault/options.h"
+#include "kvcore/journal/vault/retention.h"
 
 namespace kvfs::journal::vault {
-
-inline constexpr int64_t kDayMillis = 86'400'000;
 
 struct Host {
   Shared shared;
@@ -23,6 +23,7 @@ struct Host {
   ChunkFetcher* fetcher = nullptr;
   const ReferenceKeeper* keeper = nullptr;
   DropQueue* drops = nullptr;
+  TreeCopier* copier = nullptr;
 
   ByteView secret() const {
     return {reinterpret_cast<const char*>(options.secret.data()), SecretKey::kBytes};

@@ -12,6 +12,12 @@ namespace {
 
 constexpr uint64_t kMaxUnreadBytes = 128U << 20;
 
+std::string SecondCopyOf(const std::string& path) { return path + std::string(kCopySuffix); }
+
+std::string WithoutCopySuffix(const std::string& name) {
+  return name.substr(0, name.size() - (name.ends_with(kCopySuffix) ? kCopySuffix.size() : 0));
+}
+
 template <typename List, typename Value>
 void AddOnce(List* list, Value value) {
   if (!std::ranges::contains(*list, value)) {
@@ -96,16 +102,33 @@ Task<Status> Keyring::Fetch(std::string path, uint64_t size) {
   if (held > kMaxUnreadBytes) {
     co_return Status::Corruption("the vault's directory keys/ is full of foreign files");
   }
-  KVFS_CO_ASSIGN_OR_RETURN(Bytes content, co_await parts_.storage->Read(path, 0, size));
+  KVFS_CO_ASSIGN_OR_RETURN(std::optional<Bytes> content, co_await ReadCopy(path, path));
+  if (!content.has_value()) {
+    KVFS_CO_ASSIGN_OR_RETURN(content, co_await ReadCopy(path, SecondCopyOf(path)));
+  }
   Fetched& file = unread_[path] = {.content = {}, .size = size, .opened = {}};
-  if (PathOf(kKeysDirectory, content) == path) {
-    file.opened = OpenKeysFile(content, parts_.secret);
-    file.content = std::move(content);
+  if (content.has_value()) {
+    file.opened = OpenKeysFile(*content, parts_.secret);
+    file.content = std::move(*content);
   }
   co_return Status::Ok();
 }
 
-Task<Status> Keyring::Read() {
+Task<Result<std::optional<Bytes>>> Keyring::ReadCopy(std::string path, std::string place) {
+  const auto file = listed_.find(place);
+  if (file == listed_.end()) {
+    co_return std::optional<Bytes>();
+  }
+  Result<Bytes> content = co_await parts_.storage->Read(place, 0, file->second);
+  if (content.status().code() == Code::kNotFound) {  // another machine is writing it again
+    co_return std::optional<Bytes>();
+  }
+  KVFS_CO_RETURN_IF_ERROR(content.status());
+  co_return PathOf(kKeysDirectory, *content) == path ? std::optional(std::move(*content))
+                                                     : std::nullopt;
+}
+
+Task<Status> Keyring::ListFiles() {
   Result<std::vector<Listed>> listing = co_await parts_.storage->List(kKeysDirectory);
   if (listing.status().code() == Code::kNotFound) {
     listing = std::vector<Listed>();
@@ -113,15 +136,26 @@ Task<Status> Keyring::Read() {
   KVFS_CO_RETURN_IF_ERROR(listing.status());
   listed_.clear();
   for (const Listed& file : *listing) {
-    if (IsFileName(file.name) && file.size <= kMaxKeysBytes) {
+    if (IsFileName(WithoutCopySuffix(file.name)) && file.size <= kMaxKeysBytes) {
       listed_[std::string(kKeysDirectory) + "/" + file.name] = file.size;
     }
   }
-  std::erase_if(unread_, [this](const auto& file) {
-    return !listed_.contains(file.first) || listed_[file.first] != file.second.size ||
-           file.second.content.empty();
+  co_return Status::Ok();
+}
+
+Task<Status> Keyring::Read() {
+  const Status listed = co_await ListFiles();
+  KVFS_CO_RETURN_IF_ERROR(listed);
+  std::map<std::string, uint64_t> sizes;  // of the larger copy
+  for (const auto& [place, size] : listed_) {
+    uint64_t& larger = sizes[WithoutCopySuffix(place)];
+    larger = std::max(larger, size);
+  }
+  std::erase_if(unread_, [&sizes](const auto& file) {
+    const auto found = sizes.find(file.first);
+    return found == sizes.end() || found->second != file.second.size || file.second.content.empty();
   });
-  for (const auto& [path, size] : listed_) {
+  for (const auto& [path, size] : sizes) {
     if (!unread_.contains(path) && !std::ranges::contains(state_.read(), path)) {
       const Status fetched = co_await Fetch(path, size);
       KVFS_CO_RETURN_IF_ERROR(fetched);
@@ -264,7 +298,8 @@ std::set<Bytes> Keyring::FindOutsiders() const {
 
 bool Keyring::KeepsAnyOf(const std::vector<Listed>& keys_files) const {
   return std::ranges::any_of(keys_files, [this](const Listed& file) {
-    return std::ranges::contains(state_.kept(), std::string(kKeysDirectory) + "/" + file.name);
+    return std::ranges::contains(state_.kept(),
+                                 std::string(kKeysDirectory) + "/" + WithoutCopySuffix(file.name));
   });
 }
 
@@ -282,7 +317,7 @@ std::optional<std::string> Keyring::FindStranger() const {
 // A recovery follows these files from the founder on, so it needs even those that this machine
 // cannot open.
 Task<Result<uint64_t>> Keyring::Restore() {
-  uint64_t restored = 0;
+  uint64_t restored = std::exchange(altered_copies_, 0);
   for (const std::string& path : state_.kept()) {
     const Bytes key = parts_.notes->KeyOf(Note::kKeysFile, path);
     KVFS_CO_ASSIGN_OR_RETURN(std::optional<Bytes> copy,
@@ -296,27 +331,32 @@ Task<Result<uint64_t>> Keyring::Restore() {
       }
       continue;
     }
-    if (const auto file = listed_.find(path);
-        file != listed_.end() && file->second == copy->size() && !is_torn) {
-      continue;
+    for (const std::string& place : {path, SecondCopyOf(path)}) {
+      if (const auto file = listed_.find(place);
+          file != listed_.end() && file->second == copy->size() && !is_torn) {
+        continue;
+      }
+      const Status written = co_await parts_.storage->Replace(place, *copy);
+      KVFS_CO_RETURN_IF_ERROR(written);
+      listed_[place] = copy->size();
+      restored += place == path ? 1 : 0;  // a new file has no second copy yet
     }
-    const Status deleted = co_await parts_.storage->Delete(path);
-    KVFS_CO_RETURN_IF_ERROR(deleted);
-    const Status created = co_await parts_.storage->Create(path, std::move(*copy));
-    KVFS_CO_RETURN_IF_ERROR(created);
-    ++restored;
   }
   co_return restored;
 }
 
 Task<Status> Keyring::Verify() {
   for (const std::string& path : state_.kept()) {
-    if (const auto file = listed_.find(path); file != listed_.end()) {
-      KVFS_CO_ASSIGN_OR_RETURN(const Bytes content,
-                               co_await parts_.storage->Read(path, 0, file->second));
-      if (PathOf(kKeysDirectory, content) != path) {
-        listed_.erase(file);
-      }
+    const std::string second = SecondCopyOf(path);
+    KVFS_CO_ASSIGN_OR_RETURN(const auto first_content, co_await ReadCopy(path, path));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto second_content, co_await ReadCopy(path, second));
+    if (!first_content.has_value()) {
+      listed_.erase(path);
+    }
+    if (const auto file = listed_.find(second); file != listed_.end() && !second_content) {
+      // A shorter one may still be arriving.
+      altered_copies_ += first_content.has_value() && first_content->size() == file->second ? 1 : 0;
+      listed_.erase(file);
     }
   }
   co_return Status::Ok();
@@ -334,8 +374,10 @@ Task<Status> Keyring::DeleteTorn(int64_t age_millis) {
       staying[path] = since;
       continue;
     }
-    const Status deleted = co_await parts_.storage->Delete(path);
-    KVFS_CO_RETURN_IF_ERROR(deleted);
+    for (const std::string& place : {path, SecondCopyOf(path)}) {
+      const Status deleted = co_await parts_.storage->Delete(place);
+      KVFS_CO_RETURN_IF_ERROR(deleted);
+    }
   }
   if (staying.empty() && state_.torn_millis().empty()) {
     co_return Status::Ok();

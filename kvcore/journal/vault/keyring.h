@@ -47,6 +47,7 @@ class Keyring {
   // Reads the files again that it has read before.
   Task<Status> Verify();
   // Writes again the files that these two have found altered or gone, and returns their number.
+  // It also writes the second copy of each.
   Task<Result<uint64_t>> Restore();
   // Deletes the files that each Read() has found torn for `age_millis`.
   Task<Status> DeleteTorn(int64_t age_millis);
@@ -83,7 +84,10 @@ class Keyring {
     const pb::Keys* keys = nullptr;
   };
 
+  Task<Status> ListFiles();
   Task<Status> Fetch(std::string path, uint64_t size);
+  // Returns nullopt if the copy that lies at `place` does not fit the name `path`.
+  Task<Result<std::optional<Bytes>>> ReadCopy(std::string path, std::string place);
   // Returns the unread files of members, each sender's in the order of writing.
   Result<std::vector<Candidate>> Candidates() const;
   // Returns the first file of a sender that no other sender removes.
@@ -107,8 +111,9 @@ class Keyring {
   const Parts parts_;
   pb::Keyring state_;
   std::set<std::string> accepted_;          // as in state_
-  std::map<std::string, uint64_t> listed_;  // with the size
+  std::map<std::string, uint64_t> listed_;  // with the size; the second copies too
   std::map<std::string, Fetched> unread_;   // of those
+  uint64_t altered_copies_ = 0;             // second ones, that Restore() has yet to count
   std::set<Bytes> outsiders_;               // as of the last Read()
   bool is_excluded_ = false;
   uint64_t version_ = 0;

@@ -16,6 +16,8 @@
 namespace kvfs::journal::vault {
 
 inline constexpr char kRootPath[] = "root";
+inline constexpr char kRootCopyPath[] = "root.copy";
+inline constexpr std::string_view kCopySuffix = ".copy";  // also of each keys file
 inline constexpr char kKeysDirectory[] = "keys";
 inline constexpr uint64_t kMaxRootBytes = 4096;
 inline constexpr uint64_t kMaxKeysBytes = 32U << 20;

@@ -20,6 +20,7 @@ struct Options {
   // Does no I/O, and fails only for a malformed place. If it is empty, the node has no vaults.
   std::function<Result<std::unique_ptr<Storage>>(const std::string& place)> open{};
   uint64_t pack_bytes = 16U << 20;
+  int64_t utc_offset_millis = 0;  // of the time zone whose days the states belong to
 };
 
 }  // namespace kvfs::journal::vault

@@ -1,27 +1,28 @@
 #include "kvcore/journal/vault/recovery.h"
 
 #include <algorithm>
-#include <deque>
 #include <map>
+#include <ranges>
+#include <set>
 #include <utility>
 
 #include "kvcore/journal/log/keys.h"
 #include "kvcore/journal/log/record.h"
 #include "kvcore/journal/sync/tree_copier.h"
 #include "kvcore/journal/vault/phrase.h"
-#include "kvcore/journal/vault/tree_walk.h"
+#include "kvcore/journal/vault/root.h"
 #include "kvcore/model/cluster_settings.h"
 
 namespace kvfs::journal::vault {
 
 Task<Result<std::unique_ptr<Recovery>>> Recovery::Open(Parts parts, Bytes phrase_secret) {
-  const Result<Bytes> root = co_await parts.storage->Read(kRootPath, 0, kMaxRootBytes);
+  std::unique_ptr<Recovery> recovery(new Recovery(parts));
+  const Result<Bytes> root = co_await ReadRoot(&recovery->storage_);
   if (root.status().code() == Code::kNotFound) {
     co_return Status::NotFound("there is no vault");
   }
   KVFS_CO_RETURN_IF_ERROR(root.status());
   KVFS_CO_ASSIGN_OR_RETURN(const Founder founder, OpenRoot(*root, phrase_secret));
-  std::unique_ptr<Recovery> recovery(new Recovery(parts));
   recovery->membership_ = parts.new_membership(founder);
   recovery->archive_ =
       std::make_unique<Archive>(Keyring::Parts{.secret = ReadingSecretOf(phrase_secret),
@@ -39,14 +40,16 @@ Bytes Recovery::MessageKey(const pb::Item& item) const {
   return archive_->notes.KeyOf(Note::kMessage, item.digest());
 }
 
-Task<Result<bool>> Recovery::FetchMessages(const Contents* contents) {
+Task<Result<std::optional<std::string>>> Recovery::FetchMessages(const Contents* contents) {
   std::vector<pb::Item> items;
+  std::vector<const std::string*> batches;  // of each
   for (const std::string& path : contents->chain) {
     const pb::Batch& batch = archive_->catalog.files().at(path).batch();
     for (const pb::Item& item : path == contents->chain.front() ? batch.pages() : batch.replies()) {
       KVFS_CO_ASSIGN_OR_RETURN(const bool is_fetched, parts_.store->Contains(MessageKey(item)));
       if (!is_fetched) {
         items.push_back(item);
+        batches.push_back(&path);
       }
     }
   }
@@ -59,8 +62,7 @@ Task<Result<bool>> Recovery::FetchMessages(const Contents* contents) {
     for (; next < end; ++next) {
       Result<Bytes> message = co_await read.Open(items[next].digest());
       if (message.status().code() == Code::kCorruption) {
-        KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkDamaged(items[next].file()));
-        co_return false;
+        co_return std::optional(*batches[next]);
       }
       KVFS_CO_RETURN_IF_ERROR(message.status());
       const Status admitted = co_await parts_.store->Admit(message->size());
@@ -69,30 +71,58 @@ Task<Result<bool>> Recovery::FetchMessages(const Contents* contents) {
           {replication::WriteOf(MessageKey(items[next]), std::move(*message))}));
     }
   }
-  co_return true;
+  co_return std::optional<std::string>();
 }
 
-Task<Result<Recovery::State>> Recovery::Rebuild() {
+Task<Status> Recovery::ReadIndex() {
   const Status keys = co_await archive_->keyring.Read();
   KVFS_CO_RETURN_IF_ERROR(keys);
   // A file in which a machine has met damage may still have all that is needed of it.
-  const Status listed =
-      co_await archive_->catalog.Refresh(/*lists_packs=*/true, /*follows_batches=*/false);
-  KVFS_CO_RETURN_IF_ERROR(listed);
+  co_return co_await archive_->catalog.Refresh(/*lists_packs=*/true, /*follows_batches=*/false);
+}
+
+Task<Result<std::vector<int64_t>>> Recovery::ListStates(int64_t utc_offset_millis) {
+  const Status read = co_await ReadIndex();
+  KVFS_CO_RETURN_IF_ERROR(read);
+  const Files& files = archive_->catalog.files();
+  const Retention days{.utc_offset_millis = utc_offset_millis};
+  std::vector<int64_t> states;
+  for (Selection selection{.rule = Selection::Rule::kReadable};;) {
+    const Contents contents = Summarize(files, selection);
+    if (contents.chain.empty()) {
+      break;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const State state, Describe(contents, selection.until_millis));
+    states.push_back(state.millis);
+    selection.until_millis = days.StartOfDay(state.millis) - 1;
+  }
+  std::ranges::reverse(states);
+  co_return states;
+}
+
+Task<Result<Recovery::State>> Recovery::Rebuild(int64_t until_millis) {
+  const Status read = co_await ReadIndex();
+  KVFS_CO_RETURN_IF_ERROR(read);
   const Files& files = archive_->catalog.files();
   // The messages are checked first, because a batch that is applied in part leaves no sound tree.
+  Selection selection{.rule = Selection::Rule::kReadable, .until_millis = until_millis};
   Contents contents;
   for (bool is_sound = false; !is_sound;) {
-    contents = Summarize(files);
-    if (contents.chain.empty()) {
-      contents = Summarize(files, /*takes_incomplete=*/true);
+    contents = Summarize(files, selection);
+    if (contents.chain.empty() && until_millis != INT64_MAX) {
+      co_return Status::NotFound(
+          "the vault has no state of that time; --list shows those that it has");
     }
     if (contents.chain.empty()) {
       co_return Status::Corruption(
           "the vault has no complete copy of the folder: its first upload has not ended, or it "
           "has lost files");
     }
-    KVFS_CO_ASSIGN_OR_RETURN(is_sound, co_await FetchMessages(&contents));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto damaged, co_await FetchMessages(&contents));
+    is_sound = !damaged.has_value();
+    if (!is_sound) {
+      selection.left_out.insert(*damaged);
+    }
   }
   const pb::Batch& checkpoint = files.at(contents.chain.front()).batch();
   const Status copied = co_await CopyTree(&checkpoint);
@@ -110,7 +140,7 @@ Task<Result<Recovery::State>> Recovery::Rebuild() {
       KVFS_CO_RETURN_IF_ERROR(ApplyPlan(tree_.PlanRestore(file, supply.supplied(), id)));
     }
   }
-  co_return Describe(contents);
+  co_return Describe(contents, until_millis);
 }
 
 Task<Status> Recovery::CopyTree(const pb::Batch* checkpoint) {
@@ -167,67 +197,36 @@ Task<Status> Recovery::ApplyRecords(const pb::Batch* batch, Frontier* applied) {
   co_return Status::Ok();
 }
 
-Result<Recovery::State> Recovery::Describe(const Contents& contents) const {
+Result<Recovery::State> Recovery::Describe(const Contents& contents, int64_t until_millis) const {
   State state{.records = contents.records, .writes = {}};
-  state.unreadable_batches = archive_->catalog.CountUnreadableBatches();
   std::map<env::NodeId, int64_t> latest;
+  std::set<uint64_t> unusable;
+  std::set<uint64_t> without_twin;
   for (const auto& [path, file] : archive_->catalog.files()) {
-    if (!file.has_batch()) {
+    const pb::Batch& batch = file.batch();
+    if (batch.has_twin() && !without_twin.insert(batch.id()).second) {
+      without_twin.erase(batch.id());
+    }
+    if (!file.has_batch() || file.millis() > until_millis) {
       continue;
     }
-    if (CoversAll(contents.records, RecordsOf(file.batch()))) {
+    if (CoversAll(contents.records, RecordsOf(batch))) {
       latest[file.writer()] = std::max(latest[file.writer()], file.millis());
+      state.millis = std::max(state.millis, file.millis());
     } else {
-      ++state.unusable_batches;
+      unusable.insert(batch.id());
     }
+  }
+  if (until_millis == INT64_MAX) {  // freeing leaves gaps among the earlier states
+    state.unusable_batches = unusable.size();
+    const uint64_t unreadable = archive_->catalog.CountUnreadableBatches();
+    state.unreadable_batches = unreadable - std::min<uint64_t>(unreadable, without_twin.size());
   }
   KVFS_ASSIGN_OR_RETURN(Machines machines, archive_->keyring.machines());
   for (const auto& [node, millis] : latest) {
     state.writes.push_back({node, machines.members[node].name, millis});
   }
   return state;
-}
-
-Task<Result<Recovery::Verdict>> Recovery::ReadContent(std::function<void(uint64_t)> progress) {
-  Verdict verdict;
-  const VisitChunk read = [&](client::ChunkDrop chunk) -> Task<Result<Bytes>> {
-    KVFS_CO_ASSIGN_OR_RETURN(Bytes data, co_await chunks_->Read(Bytes(AsBytes(chunk.id))));
-    verdict.bytes += data.size();
-    progress(verdict.bytes);
-    co_return data;
-  };
-  struct Announced {
-    std::vector<client::ChunkDrop> tops;
-    bool lacks_bytes = false;
-  };
-  std::deque<Announced> files;
-  const auto read_until = [&](size_t left) -> Task<Status> {
-    for (; files.size() > left; files.pop_front()) {
-      const Status done = co_await ForEachChunk(std::move(files.front().tops), parts_.rules, &read);
-      chunks_->EndFile();
-      const bool is_lost = done.code() == Code::kNotFound || done.code() == Code::kCorruption;
-      if (!done.ok() && !is_lost) {
-        co_return done;
-      }
-      verdict.unreadable_files += is_lost || files.front().lacks_bytes ? 1 : 0;
-    }
-    co_return Status::Ok();
-  };
-  const VisitFile visit = [&](client::ChunkRef file) -> Task<Status> {
-    KVFS_CO_ASSIGN_OR_RETURN(auto tops,
-                             tree_.TopChunks(file, client::TreeRules::Kept::kUnlessDeleted));
-    KVFS_CO_ASSIGN_OR_RETURN(const bool lacks_bytes, tree_.LacksBytes(file));
-    chunks_->Announce(tops);
-    files.push_back({std::move(tops), lacks_bytes});
-    co_return co_await read_until(ReadAhead::kFilesAhead);
-  };
-  Status walked = co_await ForEachFile(parts_.store, parts_.rules, parts_.scheduler, &visit);
-  if (walked.ok()) {
-    walked = co_await read_until(0);
-  }
-  co_await chunks_->Cancel();
-  KVFS_CO_RETURN_IF_ERROR(walked);
-  co_return verdict;
 }
 
 }  // namespace kvfs::journal::vault

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -32,38 +33,37 @@ class Recovery {
   };
   struct State {
     Frontier records;
+    int64_t millis = 0;             // of the latest write
     std::vector<LastWrite> writes;  // the latest of each machine that the tree holds
     // Batches that are damaged or follow a missing one, and whose changes the tree lacks.
     uint64_t unusable_batches = 0;
     // Batches that may have had later changes. An interrupted upload leaves one too.
     uint64_t unreadable_batches = 0;
   };
-  struct Verdict {
-    uint64_t bytes = 0;
-    uint64_t unreadable_files = 0;
-  };
 
   // Fails with kNotFound if the place has no vault, and with kInvalidArgument if the phrase is
   // another's.
   static Task<Result<std::unique_ptr<Recovery>>> Open(Parts parts, Bytes phrase_secret);
 
-  // Writes the latest tree that the vault has whole to the store.
-  Task<Result<State>> Rebuild();
-  // Reads all content of that tree. `progress` gets the bytes so far.
-  Task<Result<Verdict>> ReadContent(std::function<void(uint64_t)> progress);
-  // For a caller that reads the content itself. It does not use the store's tree, but its index.
+  // Returns the time of the last state of each day, the oldest first.
+  Task<Result<std::vector<int64_t>>> ListStates(int64_t utc_offset_millis);
+  // Writes the latest tree up to that time to the store, even if some of its content is missing.
+  // Fails with kNotFound if all states are later.
+  Task<Result<State>> Rebuild(int64_t until_millis = INT64_MAX);
+  // Reads the content of that tree. It uses only the store's index.
   ReadAhead* chunks() { return chunks_.get(); }
 
  private:
   explicit Recovery(Parts parts) : parts_(std::move(parts)) {}
 
-  // Copies the messages of the chain to the store. Returns false if it has found one damaged.
-  Task<Result<bool>> FetchMessages(const Contents* contents);
+  Task<Status> ReadIndex();
+  // Copies the messages of the chain to the store. Returns a batch of which one is damaged.
+  Task<Result<std::optional<std::string>>> FetchMessages(const Contents* contents);
   Bytes MessageKey(const pb::Item& item) const;
   Task<Status> CopyTree(const pb::Batch* checkpoint);
   Task<Status> ApplyRecords(const pb::Batch* batch, Frontier* applied);
   Status ApplyPlan(Result<TreePlan> plan);
-  Result<State> Describe(const Contents& contents) const;
+  Result<State> Describe(const Contents& contents, int64_t until_millis) const;
 
   const Parts parts_;
   SalvagingStorage storage_{parts_.storage};

@@ -43,8 +43,11 @@ TEST_F(BadSector, CostsOneBlock) {
   EXPECT_EQ(*pieces->at(2), "sound");
 }
 
-TEST_F(BadSector, IsAnOutageIfTheRootFailsToo) {
+TEST_F(BadSector, IsAnOutageIfBothRootsFailToo) {
+  place_.files[kRootCopyPath] = "root";
   place_.bad_bytes[kRootPath] = 0;
+  EXPECT_TRUE(ReadAll().ok());
+  place_.bad_bytes[kRootCopyPath] = 0;
   EXPECT_EQ(ReadAll().status().code(), Code::kIoError);
 }
 

@@ -105,6 +105,7 @@ class SimStorage final : public Storage {
     if (place_->refuses_deletions) {
       co_return Status::IoError("deleting is forbidden");
     }
+    place_->bad_bytes.erase(path);
     if (place_->files.erase(path) > 0 && place_->on_deleted) {
       place_->on_deleted();
     }

@@ -10,4 +10,11 @@ Task<Result<Bytes>> Storage::Read(std::string path, uint64_t offset, uint64_t si
   co_return std::move(pieces.front());
 }
 
+Task<Status> Storage::Replace(std::string path, Bytes content) {
+  const Status deleted = co_await Delete(path);
+  KVFS_CO_RETURN_IF_ERROR(deleted);
+  const Status created = co_await Create(std::move(path), std::move(content));
+  co_return created.code() == Code::kAlreadyExists ? Status::Ok() : created;
+}
+
 }  // namespace kvfs::journal::vault

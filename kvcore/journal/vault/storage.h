@@ -38,6 +38,8 @@ class Storage {
   Task<Result<Bytes>> Read(std::string path, uint64_t offset, uint64_t size);
   // Writes and syncs a new file. Fails with kAlreadyExists; any other failure may leave a part.
   virtual Task<Status> Create(std::string path, Bytes content) = 0;
+  // Writes a file again whose content all machines agree on, so another may be doing the same.
+  Task<Status> Replace(std::string path, Bytes content);
   // These two succeed if there is nothing to do. "" is the top, whose parent must exist.
   virtual Task<Status> MakeDirectory(std::string directory) = 0;
   virtual Task<Status> Delete(std::string path) = 0;
@@ -46,6 +48,8 @@ class Storage {
   virtual uint64_t transferred_bytes() const = 0;
   // While it is suspended, all calls fail at once with kUnavailable, also those that had begun.
   virtual void SetSuspended(bool is_suspended) = 0;
+  // Whether reads are to show what the disk has, although this machine's cache may differ.
+  virtual void SetBypassesCache(bool /*bypasses*/) {}
 };
 
 }  // namespace kvfs::journal::vault

@@ -27,6 +27,22 @@ bool IsLogTooLong(size_t batches, uint64_t tree_bytes) {
   return batches > std::clamp<uint64_t>(tree_bytes / kTreeBytesPerBatch, 128, 2048);
 }
 
+// Counts the uploads from the chain's checkpoint on.
+size_t CountLaterBatches(const Contents& contents, const Files& files) {
+  std::set<uint64_t> ids;  // twins have the same
+  for (const std::string& path : contents.batches) {
+    if (contents.chain.empty() || files.at(path).millis() >= files.at(contents.chain[0]).millis()) {
+      ids.insert(files.at(path).batch().id());
+    }
+  }
+  return ids.size();
+}
+
+bool HasRetiredFiles(const pb::Batch& checkpoint, const Files& files) {
+  return std::ranges::any_of(checkpoint.retired(),
+                             [&files](const std::string& path) { return files.contains(path); });
+}
+
 // Returns those of the files whose live chunks fit in the reserve.
 std::vector<std::string> NearlyDead(std::vector<std::string> paths,
                                     const std::map<std::string, uint64_t>& live) {
@@ -49,10 +65,15 @@ std::vector<std::string> NearlyDead(std::vector<std::string> paths,
 
 // ---- Retiring ----
 
+void Tidier::Prepare(const Retention& retention, bool may_free) {
+  retention_ = retention;
+  may_free_ = may_free;
+}
+
 bool Tidier::IsFreeing(const Contents& contents) const {
   const Files& files = archive_->catalog.files();
   return std::ranges::any_of(contents.batches, [&](const std::string& path) {
-    return files.contains(path) && !DoomedBy(files.at(path).batch(), files).empty();
+    return files.contains(path) && !DoomedBy(files.at(path), files, retention_).empty();
   });
 }
 
@@ -95,10 +116,21 @@ Result<std::vector<std::string>> Tidier::ChooseRetired(const Contents& contents,
   const Files& files = archive_->catalog.files();
   const Frontier applied = host_->shared.journal->extent().applied;
   KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  const std::set<std::string> listed = RetiredBefore(INT64_MAX, files, contents);
+  const int64_t today = retention_.StartOfDay(archive_->NowMillis());
   std::vector<std::string> retired;
   for (const auto& [path, file] : files) {
+    if (listed.contains(path) || file.is_torn()) {
+      continue;
+    }
+    // The copy of a live chunk takes space beside the original until that goes. So a file from the
+    // period of the kept states is retired only if little of it lives.
+    const bool is_spared = file.millis() > retention_.horizon_millis && file.millis() < today;
+    const uint64_t live_bytes = live.contains(path) ? live.at(path) : 0;
+    const bool is_sparse = live_bytes < file.size() / 4 * (is_spared ? 1 : 3);
     if (file.has_batch()) {
-      if (CoversAll(applied, RecordsOf(file.batch()))) {
+      const bool stays = is_spared && !is_sparse && IsReliable(file) && !IsCheckpoint(file.batch());
+      if (!stays && CoversAll(applied, RecordsOf(file.batch()))) {
         retired.push_back(path);
       }
       continue;
@@ -108,27 +140,29 @@ Result<std::vector<std::string>> Tidier::ChooseRetired(const Contents& contents,
     const bool is_recent =
         file.writer() != host_->shared.self() && users.contains(file.writer()) &&
         (latest == contents.latest.end() || files.at(latest->second).millis() < file.millis());
-    const uint64_t live_bytes = live.contains(path) ? live.at(path) : 0;
-    const bool is_sparse = live_bytes < file.size() / 4 * 3;
-    if (!file.is_torn() && (!IsReliable(file) || (is_sparse && !is_recent))) {
+    if (!IsReliable(file) || (is_sparse && !is_recent)) {
       retired.push_back(path);
     }
   }
   return retired;
 }
 
-Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, Urge urge, pb::Upkeep* upkeep) {
+Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, const Contents* held, Urge urge,
+                                          pb::Upkeep* upkeep) {
   planned_.clear();
   const bool is_eager = urge != Urge::kUsual;
   const Files& files = archive_->catalog.files();
   const Journal* const journal = host_->shared.journal;
-  KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, StoresRecordsAfter(*journal, contents->records));
-  const bool is_needed = contents->chain.empty() || !has_records;
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, StoresRecordsAfter(*journal, held->records));
+  const bool is_needed = held->chain.empty() || !has_records;
+  if (!may_free_) {
+    co_return is_needed;
+  }
   if (!is_needed && IsFreeing(*contents)) {  // another checkpoint would only wait too
     co_return false;
   }
   const uint64_t tree_bytes = is_needed ? 0 : TreeBytesOf(files.at(contents->chain[0]).batch());
-  const bool is_long = IsLogTooLong(contents->batches.size(), tree_bytes);
+  const bool is_long = IsLogTooLong(CountLaterBatches(*contents, files), tree_bytes);
   const int64_t now = archive_->NowMillis();
   const bool is_surveyed =
       now >= upkeep->survey_millis() && now - upkeep->survey_millis() < kDayMillis;
@@ -151,9 +185,9 @@ Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, Urge urge, p
     gain += files.at(path).size() - std::min(files.at(path).size(), live[path]);
     has_unreliable |= !IsReliable(files.at(path));
   }
-  // The gain includes the tree that is written anew, and the padding of a few reports.
+  // The gain includes the tree that is written anew, twice, and the padding of a few reports.
   const uint64_t least_gain =
-      (64U << 10) + (is_eager ? tree_bytes : 3 * tree_bytes + all_live / 16);
+      (96U << 10) + (is_eager ? 2 * tree_bytes : 6 * tree_bytes + all_live / 16);
   const bool is_due_anyway = urge != Urge::kFull && (is_needed || is_long || has_unreliable);
   if (!is_due_anyway && gain < least_gain) {
     co_return false;
@@ -168,8 +202,13 @@ Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, Urge urge, p
 }
 
 Status Tidier::CancelPlan() {
+  const Files& files = archive_->catalog.files();
+  // Perhaps only its twin has found no room.
+  const std::set<std::string> listed = RetiredBefore(INT64_MAX, files, Summarize(files));
   for (const std::string& path : std::exchange(planned_, {})) {
-    KVFS_RETURN_IF_ERROR(archive_->catalog.UnmarkRetired(path));
+    if (!listed.contains(path)) {
+      KVFS_RETURN_IF_ERROR(archive_->catalog.UnmarkRetired(path));
+    }
   }
   return Status::Ok();
 }
@@ -187,14 +226,20 @@ Task<Status> Tidier::RenewReserve(const Contents* contents, bool may_grow) {
 
 // ---- Deleting ----
 
-Result<std::set<env::NodeId>> Tidier::Awaited(const Contents& contents) const {
+Result<std::set<env::NodeId>> Tidier::Awaited(const Contents& contents,
+                                              const Retention& retention) const {
   const Files& files = archive_->catalog.files();
   const Frontier applied = host_->shared.journal->extent().applied;
   KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
   std::set<env::NodeId> awaited;
   for (const std::string& path : contents.batches) {
-    if (const pb::Batch& batch = files.at(path).batch(); !DoomedBy(batch, files).empty()) {
-      awaited.merge(AwaitedFor(batch, users, files, contents, applied));
+    const pb::KnownFile& file = files.at(path);
+    if (!HasRetiredFiles(file.batch(), files)) {
+      continue;
+    }
+    std::set<env::NodeId> late = AwaitedFor(file.batch(), users, files, contents, applied);
+    if (!std::ranges::includes(awaited, late) && !DoomedBy(file, files, retention).empty()) {
+      awaited.merge(late);
     }
   }
   return awaited;
@@ -215,7 +260,7 @@ Status Tidier::CountWaits(const Contents& contents, bool has_uploaded, pb::Upkee
   upkeep->clear_waited_micros();
   for (const std::string& path : contents.batches) {
     const pb::Batch& batch = files.at(path).batch();
-    if (DoomedBy(batch, files).empty() ||
+    if (!HasRetiredFiles(batch, files) ||
         !AwaitedFor(batch, users, files, contents, applied).empty()) {
       continue;
     }
@@ -237,19 +282,8 @@ Task<Status> Tidier::DeleteFiles(std::vector<std::string> paths) {
   co_return Status::Ok();
 }
 
-Task<Status> Tidier::DeleteRetiredBy(std::string checkpoint, const Contents* contents) {
-  const Files& files = archive_->catalog.files();
-  const pb::Batch batch = files.at(checkpoint).batch();
-  // A new user writes its keys before it lists the log. So it has seen this checkpoint, or is seen
-  // now.
-  const Status read = co_await archive_->keyring.Read();
-  KVFS_CO_RETURN_IF_ERROR(read);
-  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
-  if (archive_->keyring.FindStranger().has_value() ||
-      !AwaitedFor(batch, users, files, *contents, host_->shared.journal->extent().applied)
-           .empty()) {
-    co_return Status::Ok();
-  }
+Task<Status> Tidier::ReadBack(std::string checkpoint) {
+  const pb::Batch batch = archive_->catalog.files().at(checkpoint).batch();
   archive_->reader.DropWindows();
   pb::Trailer trailer;
   KVFS_CO_ASSIGN_OR_RETURN(const bool has_trailer,
@@ -260,33 +294,89 @@ Task<Status> Tidier::DeleteRetiredBy(std::string checkpoint, const Contents* con
     KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkDamaged(checkpoint));
     co_return Status::Busy(checkpoint + " of the vault was altered");
   }
-  const Status deleted = co_await DeleteFiles(DoomedBy(batch, files));
-  KVFS_CO_RETURN_IF_ERROR(deleted);
-  co_return archive_->catalog.PruneIndex();
+  co_return Status::Ok();
 }
 
-Task<Status> Tidier::Delete(const Contents* contents, bool is_eager, const pb::Upkeep* upkeep) {
+Task<Result<bool>> Tidier::DeleteRetiredBy(std::string checkpoint, const Contents* contents,
+                                           Retention retention) {
   const Files& files = archive_->catalog.files();
-  const auto is_old = [&](const pb::KnownFile& file) {
-    return archive_->NowMillis() - file.seen_millis() >= kDayMillis;
-  };
+  const pb::KnownFile file = files.at(checkpoint);
+  // A new user writes its keys before it lists the log. So it has seen this checkpoint, or is seen
+  // now.
+  const Status read = co_await archive_->keyring.Read();
+  KVFS_CO_RETURN_IF_ERROR(read);
+  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  if (archive_->keyring.FindStranger().has_value() ||
+      !AwaitedFor(file.batch(), users, files, *contents, host_->shared.journal->extent().applied)
+           .empty()) {
+    co_return false;
+  }
+  for (const std::string& path : contents->batches) {
+    if (files.at(path).batch().id() == file.batch().id()) {
+      const Status checked = co_await ReadBack(path);
+      KVFS_CO_RETURN_IF_ERROR(checked);
+    }
+  }
+  const Status deleted = co_await DeleteFiles(DoomedBy(file, files, retention));
+  KVFS_CO_RETURN_IF_ERROR(deleted);
+  KVFS_CO_RETURN_IF_ERROR(archive_->catalog.PruneIndex());
+  co_return true;
+}
+
+Task<Status> Tidier::DeleteTorn() {
   std::vector<std::string> torn;
-  for (const auto& [path, file] : files) {
-    if (file.is_torn() && is_old(file)) {  // never eagerly: it may be another's upload
+  for (const auto& [path, file] : archive_->catalog.files()) {
+    // Never eagerly, because it may be another's upload.
+    const bool is_old = archive_->NowMillis() - file.seen_millis() >= kDayMillis;
+    if (file.is_torn() && is_old) {
       torn.push_back(path);
     }
   }
-  const Status deleted = co_await DeleteFiles(std::move(torn));
-  KVFS_CO_RETURN_IF_ERROR(deleted);
+  return DeleteFiles(std::move(torn));
+}
 
-  for (const std::string& path : contents->batches | std::views::reverse) {
+Task<Result<bool>> Tidier::DeleteRetired(const Contents* contents, Retention retention,
+                                         bool is_eager, const pb::Upkeep* upkeep) {
+  const Files& files = archive_->catalog.files();
+  for (const std::string& path : contents->batches) {
     const auto waited = upkeep->waited_micros().find(files.at(path).batch().id());
-    if (waited != upkeep->waited_micros().end() &&
-        (is_eager || waited->second >= kDayMillis * 1000)) {
-      co_return co_await DeleteRetiredBy(path, contents);  // only one: it outdates `contents`
+    const bool has_waited = waited != upkeep->waited_micros().end() &&
+                            (is_eager || waited->second >= kDayMillis * 1000);
+    if (may_free_ && has_waited && !DoomedBy(files.at(path), files, retention).empty()) {
+      co_return co_await DeleteRetiredBy(path, contents, retention);
     }
   }
-  co_return Status::Ok();
+  co_return false;
+}
+
+Retention Tidier::Shortened(const Contents& contents, bool is_eager) const {
+  const Files& files = archive_->catalog.files();
+  Retention shorter = retention_;
+  for (const std::string& path : contents.batches) {
+    const pb::KnownFile& file = files.at(path);
+    if (!is_eager && file.millis() > archive_->NowMillis() - kProtectedMillis) {
+      break;
+    }
+    if (!DoomedBy(file, files, Retention()).empty()) {
+      shorter.horizon_millis = std::max(shorter.horizon_millis, file.millis());
+      break;
+    }
+  }
+  return shorter;
+}
+
+Task<Status> Tidier::DeleteStranded(const Contents* readable) {
+  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
+  const Frontier applied = host_->shared.journal->extent().applied;
+  std::vector<std::string> stranded;
+  for (const auto& [path, file] : archive_->catalog.files()) {
+    const Frontier records = RecordsOf(file.batch());
+    if (may_free_ && file.has_batch() && !users.contains(file.writer()) &&
+        !CoversAll(applied, records) && !CoversAll(readable->records, records)) {
+      stranded.push_back(path);
+    }
+  }
+  co_return co_await DeleteFiles(std::move(stranded));
 }
 
 // ---- Checking ----

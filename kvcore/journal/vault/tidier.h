@@ -25,21 +25,33 @@ class Tidier {
  public:
   Tidier(const Host* host, Archive* archive) : host_(host), archive_(archive) {}
 
+  // Call it before the others, in each visit. Unless it `may_free`, no file is retired or deleted.
+  void Prepare(const Retention& retention, bool may_free);
+  const Retention& retention() const { return retention_; }
+
   // Returns whether the next upload is to be a checkpoint, and then marks what that retires. It
-  // notes in `upkeep` when it has walked the tree.
-  Task<Result<bool>> PlanCheckpoint(const Contents* contents, Urge urge, pb::Upkeep* upkeep);
+  // notes in `upkeep` when it has walked the tree. `held` has what the upload may build on.
+  Task<Result<bool>> PlanCheckpoint(const Contents* contents, const Contents* held, Urge urge,
+                                    pb::Upkeep* upkeep);
   // Takes back the marks of the last plan, whose checkpoint has found no room.
   Status CancelPlan();
   // Notes in `upkeep` how long this machine has run since each checkpoint was released by all
   // users. That wait begins only when it `has_uploaded` just now.
   Status CountWaits(const Contents& contents, bool has_uploaded, pb::Upkeep* upkeep);
-  // Deletes what may go. Unless `is_eager`, retired files stay until the wait has lasted a day,
-  // because a caching mount may not have uploaded their replacements yet.
-  Task<Status> Delete(const Contents* contents, bool is_eager, const pb::Upkeep* upkeep);
+  Task<Status> DeleteTorn();
+  // Deletes what may go of the oldest checkpoint's retired files, and returns whether there were
+  // any. Unless `is_eager`, they stay until the wait has lasted a day, because a caching mount may
+  // not have uploaded their replacements yet.
+  Task<Result<bool>> DeleteRetired(const Contents* contents, Retention retention, bool is_eager,
+                                   const pb::Upkeep* upkeep);
+  // Returns the retention that gives up the oldest states, as far as a full vault may.
+  Retention Shortened(const Contents& contents, bool is_eager) const;
+  // Deletes the batches of former users that follow a missing one, and so are of no use for good.
+  Task<Status> DeleteStranded(const Contents* readable);
   // Writes the reserve, unless files are being freed, which may need its room.
   Task<Status> RenewReserve(const Contents* contents, bool may_grow);
   // Returns the users that keep retired files from being deleted.
-  Result<std::set<env::NodeId>> Awaited(const Contents& contents) const;
+  Result<std::set<env::NodeId>> Awaited(const Contents& contents, const Retention& retention) const;
   // Reads every file, and marks the damaged ones.
   Task<Status> Check();
 
@@ -52,11 +64,16 @@ class Tidier {
                                                  const LiveBytes& live) const;
   // Returns false if an item is damaged.
   Task<Result<bool>> CanRead(std::string path, google::protobuf::RepeatedPtrField<pb::Item> items);
-  Task<Status> DeleteRetiredBy(std::string checkpoint, const Contents* contents);
+  // Marks it as damaged and fails with kBusy, unless all of it is readable.
+  Task<Status> ReadBack(std::string checkpoint);
+  Task<Result<bool>> DeleteRetiredBy(std::string checkpoint, const Contents* contents,
+                                     Retention retention);
   Task<Status> DeleteFiles(std::vector<std::string> paths);
 
   const Host* const host_;
   Archive* const archive_;
+  Retention retention_;
+  bool may_free_ = false;
   std::vector<std::string> planned_;       // the files that the last plan has marked
   std::optional<int64_t> counted_micros_;  // when this process last counted the waits
 };

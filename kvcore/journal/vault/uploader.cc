@@ -40,18 +40,20 @@ Result<bool> StoresRecordsAfter(const Journal& journal, const Frontier& held) {
 }
 
 Uploader::Uploader(const Host* host, Archive* archive, ChunkUpload* chunks,
-                   const Contents* contents, bool is_checkpoint, bool uses_reserve)
+                   const Contents* contents, Plan plan)
     : host_(host),
       journal_(host->shared.journal),
       archive_(archive),
       chunks_(chunks),
       contents_(contents),
-      is_checkpoint_(is_checkpoint),
-      uses_reserve_(uses_reserve),
-      writer_(archive, host->shared.self(), host->options.pack_bytes) {}
+      plan_(std::move(plan)),
+      writer_(archive, host->shared.self(), host->options.pack_bytes,
+              /*has_twin=*/plan_.room == Room::kAmple) {
+  findings_.defers_new_chunks = plan_.room == Room::kNoNewContent;
+}
 
 Task<Result<uint64_t>> Uploader::Run() {
-  if (is_checkpoint_) {
+  if (plan_.is_checkpoint) {
     chunks_->Invalidate();  // only a walk finds all withheld bytes
   }
   Status status = co_await Write();
@@ -81,7 +83,7 @@ Task<Status> Uploader::Write() {
   }
   status = co_await writer_.EndLargePack();
   KVFS_CO_RETURN_IF_ERROR(status);
-  if (uses_reserve_) {  // only after the packs of chunks, which would use up its room
+  if (plan_.room != Room::kAmple) {  // only after the packs of chunks, which would use up its room
     status = co_await writer_.Drain();
     KVFS_CO_RETURN_IF_ERROR(status);
     status = co_await archive_->storage->Delete(kReservePath);
@@ -89,7 +91,7 @@ Task<Status> Uploader::Write() {
   }
   status = co_await AddRecords();
   KVFS_CO_RETURN_IF_ERROR(status);
-  if (is_checkpoint_) {
+  if (plan_.is_checkpoint) {
     status = co_await AddTree();
     KVFS_CO_RETURN_IF_ERROR(status);
   }
@@ -106,9 +108,9 @@ Task<Status> Uploader::TakeSnapshot() {
   snapshot_.extent = journal_->extent();
   // A checkpoint has the unsettled records too, so that no member needs to copy its tree.
   snapshot_.base =
-      is_checkpoint_ ? snapshot_.extent.floor : Meet(contents_->records, snapshot_.extent.applied);
+      plan_.is_checkpoint ? snapshot_.extent.floor : Meet(plan_.held, snapshot_.extent.applied);
   snapshot_.records.emplace(journal_->store(), snapshot_.base, snapshot_.extent.applied);
-  if (is_checkpoint_) {
+  if (plan_.is_checkpoint) {
     snapshot_.tree = ScanTree(journal_->store());
   }
   KVFS_CO_ASSIGN_OR_RETURN(snapshot_.touched, chunks_->TakeTouched());
@@ -143,24 +145,43 @@ Status Uploader::FillReport() {
     withheld->set_home(file.home);
     withheld->set_ino(file.ino);
   }
-  for (const auto& [path, file] : archive_->catalog.files()) {
+  *batch->mutable_keep() = plan_.keep;
+  ReportFiles();
+  return Status::Ok();
+}
+
+void Uploader::ReportFiles() {
+  const Files& files = archive_->catalog.files();
+  pb::Batch* const batch = writer_.batch();
+  // The checkpoints of today may go before the files that they have retired.
+  const std::set<std::string> listed =
+      RetiredBefore(plan_.retention.StartOfDay(archive_->NowMillis()), files, *contents_);
+  std::set<std::string> damaged;
+  std::set<uint64_t> released;
+  for (const auto& [path, file] : files) {
     if (file.is_damaged()) {
-      batch->add_damaged(path);
+      damaged.insert(path);
     }
-    if (!file.batch().retired().empty() && !findings_.needs_retired) {
-      batch->add_released(file.batch().id());
+    // The other machines cannot tell a lost pack from one that is still on its way.
+    if (file.writer() == host_->shared.self() && !file.is_retired()) {
+      damaged.insert_range(file.batch().packs() | std::views::filter([&](const std::string& pack) {
+                             return !files.contains(pack) || !IsReadable(files.at(pack));
+                           }));
+    }
+    if (!file.batch().retired().empty()) {
+      released.insert(file.batch().id());
     }
     // A batch may go only if this checkpoint has its records.
-    if (is_checkpoint_ && file.is_retired() &&
+    if (plan_.is_checkpoint && file.is_retired() && !listed.contains(path) &&
         CoversAll(snapshot_.extent.applied, RecordsOf(file.batch()))) {
       batch->add_retired(path);
+      released.insert(batch->id());
     }
   }
-  if (!batch->retired().empty() && !findings_.needs_retired) {
-    batch->add_released(batch->id());
+  batch->mutable_damaged()->Assign(damaged.begin(), damaged.end());
+  if (!findings_.needs_retired) {
+    batch->mutable_released()->Assign(released.begin(), released.end());
   }
-  std::ranges::sort(*batch->mutable_released());
-  return Status::Ok();
 }
 
 // A new machine has no inline bytes of deleted files, and another machine may bring one back.
@@ -195,7 +216,7 @@ Status Uploader::AddSupplies() {
 Result<bool> Uploader::HasNews() {
   const pb::Batch& batch = *writer_.batch();
   const auto latest = contents_->latest.find(host_->shared.self());
-  if (is_checkpoint_ || latest == contents_->latest.end() || writer_.chunk_bytes() > 0 ||
+  if (plan_.is_checkpoint || latest == contents_->latest.end() || writer_.chunk_bytes() > 0 ||
       !batch.base().empty() || !batch.supplies().empty()) {
     return true;
   }
@@ -210,6 +231,7 @@ Result<bool> Uploader::HasNews() {
   };
   return RecordsOf(reported) != snapshot_.extent.applied ||
          reported.lacks_content() != batch.lacks_content() ||
+         reported.keep().set_millis() < batch.keep().set_millis() ||
          !is_reported(batch.released(), reported.released()) ||
          (findings_.needs_retired && !reported.released().empty()) ||
          !is_reported(batch.damaged(), reported.damaged()) ||
@@ -229,7 +251,7 @@ Task<Status> Uploader::AddRecords() {
       *reply.add_records() = std::move(*record);
     }
     const Status added =
-        co_await writer_.AddMessage(reply.SerializeAsString(), writer_.batch()->mutable_replies());
+        co_await writer_.AddMessage(BatchWriter::Message::kReply, reply.SerializeAsString());
     KVFS_CO_RETURN_IF_ERROR(added);
   }
   co_return Status::Ok();
@@ -246,7 +268,7 @@ Task<Status> Uploader::AddTree() {
     KVFS_CO_RETURN_IF_ERROR(FillTreePage(snapshot_.tree.get(), kMessageBytes, &page));
     has_more = page.more();
     const Status added =
-        co_await writer_.AddMessage(page.SerializeAsString(), writer_.batch()->mutable_pages());
+        co_await writer_.AddMessage(BatchWriter::Message::kPage, page.SerializeAsString());
     KVFS_CO_RETURN_IF_ERROR(added);
   }
   co_return Status::Ok();

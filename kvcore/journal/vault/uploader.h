@@ -17,9 +17,22 @@ Result<bool> StoresRecordsAfter(const Journal& journal, const Frontier& held);
 
 class Uploader {
  public:
+  enum class Room : uint8_t {
+    kAmple,
+    kReserve,       // it deletes the reserve, and writes no twin
+    kNoNewContent,  // and leaves out the chunks of which the vault has no copy
+  };
+  struct Plan {
+    bool is_checkpoint = false;
+    Room room = Room::kAmple;
+    Frontier held{};  // the records that it need not write
+    pb::Keep keep{};
+    Retention retention{};
+  };
+
   // `contents` is of the catalog as it is now.
   Uploader(const Host* host, Archive* archive, ChunkUpload* chunks, const Contents* contents,
-           bool is_checkpoint, bool uses_reserve);
+           Plan plan);
 
   // Returns how many files lack content, both here and in the vault.
   Task<Result<uint64_t>> Run();
@@ -39,6 +52,7 @@ class Uploader {
   Task<Status> TakeSnapshot();
   Task<Status> CompleteChunks();
   Status FillReport();
+  void ReportFiles();
   Status AddSupplies();
   Result<bool> HasNews();
   Task<Status> AddRecords();
@@ -49,8 +63,7 @@ class Uploader {
   Archive* const archive_;
   ChunkUpload* const chunks_;
   const Contents* const contents_;
-  const bool is_checkpoint_;
-  const bool uses_reserve_;
+  const Plan plan_;
   BatchWriter writer_;
   ChunkUpload::Findings findings_;
   Snapshot snapshot_;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kvcore/journal/vault/phrase.h"
+#include "kvcore/journal/vault/root.h"
 
 namespace kvfs::journal::vault {
 namespace {
@@ -13,7 +14,7 @@ constexpr env::JobKind kVaultJob{"vault", "sync with a vault"};
 // Fails if the vault is still at its place. A place that is out of reach may be gone for good.
 Task<Status> CheckHasMoved(const Host* host, pb::Attachment former) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto storage, host->options.open(former.place()));
-  const Result<Bytes> root = co_await storage->Read(kRootPath, 0, kMaxRootBytes);
+  const Result<Bytes> root = co_await ReadRoot(storage.get());
   if (root.ok() && *root == former.root()) {
     co_return Status::InvalidArgument(
         "that is a copy of the vault " + former.place() +
@@ -22,6 +23,40 @@ Task<Status> CheckHasMoved(const Host* host, pb::Attachment former) {
         former.place() + "` on each machine");
   }
   co_return Status::Ok();
+}
+
+// `status` warns only of some codes. An unplugged disk is normal, until it has been away for long.
+Status AsShownOnBoard(const Status& failure, int64_t last_visit_millis, int64_t now_millis) {
+  constexpr int64_t kLongestAbsenceMillis = 7 * kDayMillis;
+  switch (failure.code()) {
+    case Code::kInvalidArgument:  // these two never pass by themselves
+    case Code::kConflict:
+    case Code::kOutcomeUnknown:  // the place has stopped answering
+      return Status::IoError(failure.message());
+    default:
+      break;
+  }
+  const bool is_overdue = last_visit_millis != 0 && failure.code() != Code::kNoSpace &&
+                          now_millis - last_visit_millis > kLongestAbsenceMillis;
+  return is_overdue
+             ? Status::IoError("no visit has succeeded for over a week: " + failure.message())
+             : failure;
+}
+
+// A place that does not answer must hold up neither the command nor the end of the mount.
+Task<bool> LeaveInTime(Visitor* visitor, const Shared* shared) {
+  constexpr int64_t kLeaveMicros = 8'000'000;
+  env::Signal ended(shared->clock, shared->scheduler);
+  const auto watch = [&]() -> Task<void> {
+    if (const bool has_timed_out = co_await ended.Sleep(kLeaveMicros); has_timed_out) {
+      visitor->archive()->storage->SetSuspended(true);
+    }
+  };
+  Task<void> watching = watch();
+  const Status left = co_await visitor->Leave();
+  ended.Close();
+  co_await watching;
+  co_return left.ok();
 }
 
 }  // namespace
@@ -108,12 +143,11 @@ Vaults::Loop Vaults::FindLoop(const std::string& place) const {
 void Vaults::ReportFailures() const {
   Status worst;
   for (const Loop& loop : loops()) {
-    if (Status failure = loop->failure(); !failure.ok()) {
-      // These never pass by themselves, and `status` warns only of some codes.
-      if (failure.code() == Code::kInvalidArgument || failure.code() == Code::kConflict) {
-        failure = Status::IoError(failure.message());
-      }
-      env::KeepWorst(&worst, failure.Annotate(loop->visitor()->attachment().place()));
+    if (const Status failure = loop->failure(); !failure.ok()) {
+      Visitor* const visitor = loop->visitor();
+      const Status shown = AsShownOnBoard(failure, visitor->view().status.last_visit_millis(),
+                                          visitor->archive()->NowMillis());
+      env::KeepWorst(&worst, shown.Annotate(visitor->attachment().place()));
     }
   }
   env::Job(host_.shared.jobs, kVaultJob).Report(worst, kRetryJobMicros);
@@ -196,8 +230,19 @@ Task<Status> Vaults::Attach(pb::Attachment attachment) {
   co_return Status::Ok();
 }
 
-Task<Status> Vaults::Add(std::string place, Bytes phrase_secret) {
+Task<Status> Vaults::Add(std::string place, Bytes phrase_secret,
+                         std::optional<int64_t> keep_millis) {
   const auto guard = co_await changing_.Lock();
+  const Status added = co_await AddPlace(place, std::move(phrase_secret));
+  if (added.ok() && keep_millis.has_value()) {
+    const Loop loop = FindLoop(place);
+    loop->visitor()->SetKeep(*keep_millis);
+    loop->Request(Depth::kList);
+  }
+  co_return added;
+}
+
+Task<Status> Vaults::AddPlace(std::string place, Bytes phrase_secret) {
   if (!host_.options.open || host_.membership == nullptr) {
     co_return Status::InvalidArgument("a vault needs a local-first mount with keys");
   }
@@ -211,7 +256,7 @@ Task<Status> Vaults::Add(std::string place, Bytes phrase_secret) {
     co_return Status::Unavailable("sync is paused; run `kvfs resume` first");
   }
   KVFS_CO_ASSIGN_OR_RETURN(const auto storage, host_.options.open(place));
-  const Result<Bytes> root = co_await storage->Read(kRootPath, 0, kMaxRootBytes);
+  const Result<Bytes> root = co_await ReadRoot(storage.get());
   if (root.status().code() != Code::kNotFound) {
     KVFS_CO_RETURN_IF_ERROR(root.status());
   }
@@ -266,11 +311,11 @@ Task<Result<bool>> Vaults::Remove(std::string place) {
     const std::lock_guard lock(mutex_);
     loop->visitor()->archive()->storage->SetSuspended(is_paused_);
   }
-  const Status left = co_await loop->visitor()->Leave();
+  const bool has_left = co_await LeaveInTime(loop->visitor(), &host_.shared);
   const Status cleaned =
       co_await Record(VaultIdOf(loop->visitor()->attachment().root()), std::nullopt);
   KVFS_CO_RETURN_IF_ERROR(cleaned);
-  co_return left.ok();
+  co_return has_left;
 }
 
 void Vaults::Request(Depth depth) {
@@ -296,6 +341,11 @@ pb::Attachments Vaults::attachments() const {
 }
 
 // ---- For the journal ----
+
+bool Vaults::HasSuppliedTree() const {
+  return std::ranges::any_of(loops(),
+                             [](const Loop& loop) { return loop->visitor()->has_supplied_tree(); });
+}
 
 void Vaults::Touch(const std::vector<client::ChunkRef>& files) {
   for (const Loop& loop : loops()) {

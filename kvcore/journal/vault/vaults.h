@@ -25,7 +25,8 @@ class Vaults {
 
   // Attaches the vault at `place`, or creates one if there is a phrase. Without a phrase, an empty
   // place that is attached already gets its vault back. The upload follows in the background.
-  Task<Status> Add(std::string place, Bytes phrase_secret);
+  Task<Status> Add(std::string place, Bytes phrase_secret,
+                   std::optional<int64_t> keep_millis = std::nullopt);
   // Stops using a vault, whose files stay. Returns whether its other users could be told.
   Task<Result<bool>> Remove(std::string place);
   void Request(Depth depth);
@@ -35,6 +36,8 @@ class Vaults {
   // ---- For the journal ----
 
   bool empty() const { return loops().empty(); }
+  // As in Visitor, for any vault.
+  bool HasSuppliedTree() const;
   // As in ChunkUpload.
   void Touch(const std::vector<client::ChunkRef>& files);
   // Returns those of `records` that no vault needs from the journal.
@@ -48,6 +51,8 @@ class Vaults {
   std::vector<Loop> loops() const;
   Loop FindLoop(const std::string& place) const;
   Result<std::unique_ptr<Visitor>> NewVisitor(pb::Attachment attachment) const;
+  // As Add(). Requires `changing_`.
+  Task<Status> AddPlace(std::string place, Bytes phrase_secret);
   Task<Status> Create(pb::Attachment attachment, Bytes phrase_secret);
   Task<Status> Attach(pb::Attachment attachment);
   // Durably records an attachment, or with nullopt erases it and all notes.

@@ -87,7 +87,7 @@ Task<bool> VisitLoop::AwaitTurn() {
       (void)co_await urged_.Await(is_urgent, env::kUntilWoken);
       continue;
     }
-    const int64_t until_poll = looked_micros_ + PollMicros() - shared_.Now();
+    const int64_t until_poll = ended_micros_ + PollMicros() - shared_.Now();
     if (retry_micros_ > 0 || until_poll <= 0) {
       break;
     }
@@ -117,18 +117,17 @@ Task<void> VisitLoop::VisitOnce() {
   constexpr int kMaxAttempts = 5;
   const int64_t began = shared_.Now();
   uint64_t requested = 0;
-  Depth depth = Depth::kWrite;
+  Depth depth = Depth::kLook;
   {
     const std::lock_guard lock(mutex_);
     requested = requested_;
-    depth = std::exchange(requested_depth_, Depth::kWrite);
+    depth = std::exchange(requested_depth_, Depth::kLook);
   }
   if (retry_micros_ > 0 || began - listed_micros_ >= kListMicros) {
     depth = std::max(depth, Depth::kList);
   }
-  // With other users, a batch without a look might repeat theirs.
-  if (!visitor_->view().users.empty() || !HasNews()) {
-    depth = std::max(depth, Depth::kLook);
+  if (!CoversAll(visitor_->view().records, shared_.journal->extent().applied)) {
+    depth = std::max(depth, Depth::kWrite);
   }
   Status status = Status::Busy("");
   for (int attempt = 0; status.code() == Code::kBusy && attempt < kMaxAttempts; ++attempt) {
@@ -141,7 +140,6 @@ Task<void> VisitLoop::VisitOnce() {
     status = co_await visitor_->Visit(depth);
   }
   ended_micros_ = shared_.Now();
-  looked_micros_ = depth >= Depth::kLook ? ended_micros_ : looked_micros_;
   listed_micros_ = depth >= Depth::kList ? ended_micros_ : listed_micros_;
   retry_micros_ =
       status.ok() ? 0 : std::clamp(2 * retry_micros_, kFirstRetryMicros, kLongestRetryMicros);

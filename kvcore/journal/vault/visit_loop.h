@@ -50,7 +50,6 @@ class VisitLoop {
   Frontier examined_;  // the durable records at the start of the last visit
   std::shared_ptr<const MemberSet> members_;
   int64_t ended_micros_ = 0;
-  int64_t looked_micros_ = 0;
   int64_t listed_micros_ = 0;
   int64_t gather_micros_ = 0;
   int64_t retry_micros_ = 0;  // 0 after a success

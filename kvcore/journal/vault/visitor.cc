@@ -4,18 +4,25 @@
 #include <utility>
 
 #include "kvcore/journal/vault/download.h"
-#include "kvcore/journal/vault/uploader.h"
+#include "kvcore/journal/vault/root.h"
 
 namespace kvfs::journal::vault {
+namespace {
+
+Status CatchingUpError() {
+  return Status::Busy("this machine has yet to catch up with the others");
+}
+
+}  // namespace
 
 Visitor::Visitor(const Host* host, pb::Attachment attachment, std::unique_ptr<Storage> storage)
     : host_(host),
       attachment_(std::move(attachment)),
-      storage_(std::move(storage)),
+      place_(std::move(storage)),
       archive_({.self = host->shared.self(),
                 .secret = Bytes(host->secret()),
                 .root = attachment_.root(),
-                .storage = storage_.get(),
+                .storage = &storage_,
                 .membership = host->membership,
                 .clock = host->shared.clock,
                 .random = host->random},
@@ -32,45 +39,23 @@ Status Visitor::Load() {
 
 Task<Status> Visitor::MakeDirectories() {
   for (const std::string directory : {kKeysDirectory, kLogDirectory, kPacksDirectory}) {
-    const Status made = co_await storage_->MakeDirectory(directory);
+    const Status made = co_await storage_.MakeDirectory(directory);
     KVFS_CO_RETURN_IF_ERROR(made);
   }
   co_return Status::Ok();
 }
 
 Task<Status> Visitor::CreateRoot() {
-  const Status made = co_await storage_->MakeDirectory("");
+  const Status made = co_await storage_.MakeDirectory("");
   KVFS_CO_RETURN_IF_ERROR(made);
-  co_return co_await storage_->Create(kRootPath, attachment_.root());
+  co_return co_await storage_.Create(kRootPath, attachment_.root());
 }
 
 Task<Status> Visitor::CheckRootFile() {
-  const Result<Bytes> root = co_await storage_->Read(kRootPath, 0, kMaxRootBytes);
-  if (root.ok() && *root == attachment_.root()) {
-    co_return Status::Ok();
-  }
-  if (root.ok() && CheckRoot(*root).code() != Code::kCorruption) {
-    co_return Status::InvalidArgument("the place now holds another vault");
-  }
-  if (root.status().code() != Code::kNotFound) {
-    KVFS_CO_RETURN_IF_ERROR(root.status());
-  }
-  // The mount point of a disk that is not plugged in must not fill, and another vault whose root is
-  // damaged must not be taken over.
-  const Result<std::vector<Listed>> keys = co_await storage_->List(kKeysDirectory);
-  if (keys.status().code() != Code::kNotFound) {
-    KVFS_CO_RETURN_IF_ERROR(keys.status());
-  }
-  const bool has_keys = keys.ok() && !keys->empty();
-  const bool is_ours = has_keys ? archive_.keyring.KeepsAnyOf(*keys) : root.ok();
-  if (!is_ours) {
-    co_return Status::Unavailable(
-        "the vault is not there; plug in its disk, or run `kvfs vault add` to fill the place anew");
-  }
-  const Status deleted = co_await storage_->Delete(kRootPath);
-  KVFS_CO_RETURN_IF_ERROR(deleted);
-  ++restored_files_;
-  co_return co_await storage_->Create(kRootPath, attachment_.root());
+  KVFS_CO_ASSIGN_OR_RETURN(const uint64_t lost,
+                           co_await RestoreRoot(&storage_, &archive_.keyring, attachment_.root()));
+  restored_files_ += lost;
+  co_return Status::Ok();
 }
 
 // ---- Visits ----
@@ -90,8 +75,8 @@ Status Visitor::CheckMachine() const {
   if (shared.caches()) {
     return ThinMachineError();
   }
-  if (shared.mode() != Mode::kLocal || shared.awaits_bases()) {
-    return Status::Busy("this machine has yet to catch up with the others");
+  if ((shared.mode() != Mode::kLocal && !upkeep_.is_copying_tree()) || shared.awaits_bases()) {
+    return CatchingUpError();
   }
   return Status::Ok();
 }
@@ -125,6 +110,8 @@ Task<Result<bool>> Visitor::ExchangeKeys(Depth depth) {
   if (!is_published) {
     status = co_await keyring.Publish(archive_.catalog.file_keys(), /*has_left=*/false);
     KVFS_CO_RETURN_IF_ERROR(status);
+    const Result<uint64_t> copied = co_await keyring.Restore();
+    KVFS_CO_RETURN_IF_ERROR(copied.status());
   }
   co_return !is_published || restored > 0;
 }
@@ -136,36 +123,57 @@ Status Visitor::MarkDamaged() {
   return Status::Ok();
 }
 
-Task<Status> Visitor::Exchange(Depth depth) {
-  KVFS_CO_RETURN_IF_ERROR(CheckMachine());
+Task<Status> Visitor::Look(Depth* depth) {
   Status status = co_await CheckRootFile();
   KVFS_CO_RETURN_IF_ERROR(status);
-  if (depth >= Depth::kList) {
+  if (*depth >= Depth::kList) {
     status = co_await MakeDirectories();
     KVFS_CO_RETURN_IF_ERROR(status);
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const bool has_written_keys, co_await ExchangeKeys(depth));
+  KVFS_CO_ASSIGN_OR_RETURN(const bool has_written_keys, co_await ExchangeKeys(*depth));
   if (has_written_keys) {
-    depth = std::max(depth, Depth::kList);
+    *depth = std::max(*depth, Depth::kList);
   }
-  if (depth >= Depth::kLook) {
-    status = co_await archive_.catalog.Refresh(/*lists_packs=*/depth >= Depth::kList);
-    KVFS_CO_RETURN_IF_ERROR(status);
-  }
-  if (depth >= Depth::kCheck) {
+  status = co_await archive_.catalog.Refresh(/*lists_packs=*/*depth >= Depth::kWrite);
+  KVFS_CO_RETURN_IF_ERROR(status);
+  if (*depth >= Depth::kCheck) {
     status = co_await tidier_.Check();
     KVFS_CO_RETURN_IF_ERROR(status);
   }
   KVFS_CO_RETURN_IF_ERROR(MarkDamaged());
-  KVFS_CO_RETURN_IF_ERROR(UpdateView());
-  status = co_await Download(host_, &archive_, &contents_);
+  co_return UpdateView();
+}
+
+Task<Status> Visitor::Exchange(Depth depth) {
+  if (host_->shared.mode() == Mode::kLocal) {
+    upkeep_.clear_is_copying_tree();
+    has_supplied_tree_ = false;
+  }
+  KVFS_CO_RETURN_IF_ERROR(CheckMachine());
+  Status status = co_await Look(&depth);
   KVFS_CO_RETURN_IF_ERROR(status);
+  Download download(host_, &archive_, &contents_, &upkeep_);
+  KVFS_CO_ASSIGN_OR_RETURN(const Download::Outcome received, co_await download.Run());
+  if (upkeep_.is_copying_tree()) {
+    has_supplied_tree_ = received.has_all && !received.readable.chain.empty();
+    host_->shared.changed->Notify();
+    co_return received.obstacle.ok() ? CatchingUpError() : received.obstacle;
+  }
+  // Only a machine with all that a recovery would return can tell which files that needs.
+  tidier_.Prepare(RetentionNow(), /*may_free=*/received.has_all);
+  if (depth == Depth::kTidy) {
+    status = co_await tidier_.DeleteStranded(&received.readable);
+    KVFS_CO_RETURN_IF_ERROR(status);
+  }
+  KVFS_CO_RETURN_IF_ERROR(MarkDamaged());
+  KVFS_CO_RETURN_IF_ERROR(UpdateView());
   KVFS_CO_ASSIGN_OR_RETURN(is_deferring_, LeavesUploadToPeer());
   is_deferring_ = is_deferring_ && depth < Depth::kList;
-  if (is_deferring_) {
-    co_return Status::Ok();
+  if (!is_deferring_) {
+    status = co_await Write(depth);
   }
-  co_return co_await Write(depth);
+  env::KeepWorst(&status, received.obstacle);
+  co_return status;
 }
 
 // Connected machines have the same records, so the first of them uploads.
@@ -187,8 +195,21 @@ Result<bool> Visitor::LeavesUploadToPeer() {
   return shared.Now() - *deferring_since_ < kMaxDeferralMicros;
 }
 
-Task<Status> Visitor::Upload(bool is_checkpoint, bool uses_reserve) {
-  Uploader uploader(host_, &archive_, &chunks_, &contents_, is_checkpoint, uses_reserve);
+Task<Status> Visitor::Upload(Urge urge, Room room) {
+  const Files& files = archive_.catalog.files();
+  contents_ = Summarize(files);
+  const Contents held =
+      room == Room::kAmple ? Summarize(files, {.rule = Selection::Rule::kTwice}) : contents_;
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_checkpoint,
+                           co_await tidier_.PlanCheckpoint(&contents_, &held, urge, &upkeep_));
+  if (room != Room::kAmple && !is_checkpoint) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto awaited, tidier_.Awaited(contents_, Retention()));
+    if (!awaited.contains(host_->shared.self())) {
+      co_return Status::NoSpace("the reserve is only for uploads that lead to freeing");
+    }
+  }
+  Uploader uploader(host_, &archive_, &chunks_, &contents_,
+                    {is_checkpoint, room, held.records, upkeep_.keep(), tidier_.retention()});
   const Result<uint64_t> incomplete_files = co_await uploader.Run();
   if (incomplete_files.ok()) {
     incomplete_files_ = *incomplete_files;
@@ -199,52 +220,73 @@ Task<Status> Visitor::Upload(bool is_checkpoint, bool uses_reserve) {
   co_return incomplete_files.status();
 }
 
-Task<Status> Visitor::UploadToFullVault(Status no_space) {
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_checkpoint,
-                           co_await tidier_.PlanCheckpoint(&contents_, Urge::kFull, &upkeep_));
-  KVFS_CO_ASSIGN_OR_RETURN(const std::set<env::NodeId> awaited, tidier_.Awaited(contents_));
-  if (!is_checkpoint && !awaited.contains(host_->shared.self())) {
-    co_return no_space;
+Task<Visitor::Written> Visitor::UploadAsFits(bool is_eager) {
+  const Status usual = co_await Upload(is_eager ? Urge::kEager : Urge::kUsual, Room::kAmple);
+  if (usual.code() != Code::kNoSpace) {
+    co_return Written{.status = usual, .has_uploaded = usual.ok()};
   }
-  co_return co_await Upload(is_checkpoint, /*uses_reserve=*/true);
+  Status tight = co_await Upload(Urge::kFull, Room::kReserve);
+  if (tight.code() != Code::kNoSpace) {
+    co_return Written{.status = tight, .has_uploaded = tight.ok(), .is_full = true};
+  }
+  // The new content may fit only once the old has gone. Until then the latest state lacks files,
+  // so the user must have asked for it.
+  if (is_eager) {
+    tight = co_await Upload(Urge::kFull, Room::kNoNewContent);
+  }
+  const bool has_failed_otherwise = !tight.ok() && tight.code() != Code::kNoSpace;
+  co_return Written{
+      .status = has_failed_otherwise ? tight : usual, .has_uploaded = tight.ok(), .is_full = true};
+}
+
+Task<Result<bool>> Visitor::Free(bool is_eager, bool is_full) {
+  const Status deleted = co_await tidier_.DeleteTorn();
+  KVFS_CO_RETURN_IF_ERROR(deleted);
+  bool has_freed = false;
+  for (bool has_more = true; has_more; has_freed |= has_more) {
+    contents_ = Summarize(archive_.catalog.files());
+    KVFS_CO_ASSIGN_OR_RETURN(has_more, co_await tidier_.DeleteRetired(
+                                           &contents_, tidier_.retention(), is_eager, &upkeep_));
+  }
+  if (is_full && !has_freed) {
+    const Retention shorter = tidier_.Shortened(contents_, is_eager);
+    KVFS_CO_ASSIGN_OR_RETURN(
+        has_freed, co_await tidier_.DeleteRetired(&contents_, shorter, is_eager, &upkeep_));
+    contents_ = Summarize(archive_.catalog.files());
+  }
+  co_return has_freed;
 }
 
 Task<Status> Visitor::Write(Depth depth) {
   const bool is_eager = depth == Depth::kTidy;
-  const Urge urge = is_eager ? Urge::kEager : Urge::kUsual;
-  KVFS_CO_ASSIGN_OR_RETURN(const bool is_checkpoint,
-                           co_await tidier_.PlanCheckpoint(&contents_, urge, &upkeep_));
-  Status uploaded = co_await Upload(is_checkpoint, /*uses_reserve=*/false);
-  if (uploaded.code() == Code::kNoSpace) {
-    uploaded = co_await UploadToFullVault(uploaded);
-  }
-  if (!uploaded.ok() && uploaded.code() != Code::kNoSpace) {  // a full vault is still tidied
-    co_return uploaded;
-  }
-  if (archive_.catalog.has_losses()) {  // a retired file may now have the only copy of a chunk
-    upkeep_.clear_waited_micros();
-  }
-  contents_ = Summarize(archive_.catalog.files());
-  KVFS_CO_RETURN_IF_ERROR(tidier_.CountWaits(contents_, uploaded.ok(), &upkeep_));
-  if (depth < Depth::kList) {  // the replacements of retired files must have been seen just now
-    co_return uploaded;
-  }
-  Status tidied = co_await tidier_.Delete(&contents_, is_eager, &upkeep_);
-  if (tidied.ok()) {
+  for (bool is_first = true;; is_first = false) {
+    Written written = co_await UploadAsFits(is_eager);
+    if (!written.status.ok() && written.status.code() != Code::kNoSpace) {
+      co_return written.status;  // a full vault is still tidied
+    }
+    if (archive_.catalog.has_losses()) {  // a retired file may now have the only copy of a chunk
+      upkeep_.clear_waited_micros();
+    }
     contents_ = Summarize(archive_.catalog.files());
-    tidied = co_await tidier_.RenewReserve(&contents_, /*may_grow=*/uploaded.ok());
+    KVFS_CO_RETURN_IF_ERROR(tidier_.CountWaits(contents_, written.has_uploaded, &upkeep_));
+    if (depth < Depth::kList) {  // the replacements of retired files must have been seen just now
+      co_return written.status;
+    }
+    KVFS_CO_ASSIGN_OR_RETURN(const bool has_freed, co_await Free(is_eager, written.is_full));
+    // A second round also frees what has waited for an earlier checkpoint's files to go.
+    if (has_freed && (written.is_full || (is_eager && is_first))) {
+      continue;
+    }
+    const Status renewed = co_await tidier_.RenewReserve(&contents_, written.status.ok());
+    env::KeepWorst(&written.status, renewed);
+    co_return written.status;
   }
-  env::KeepWorst(&uploaded, tidied);
-  co_return uploaded;
 }
 
 Task<Status> Visitor::Visit(Depth depth) {
+  storage_.SetBypassesCache(depth >= Depth::kCheck);
   Status status = co_await Exchange(depth);
-  // The second run frees what waited for an earlier checkpoint's files to go.
-  if (status.ok() && depth == Depth::kTidy) {
-    KVFS_CO_RETURN_IF_ERROR(UpdateView());
-    status = co_await Write(depth);
-  }
+  storage_.SetBypassesCache(false);
   // A machine that removes this one's inviter can send no notice if it has never heard of this one.
   if (const auto stranger = archive_.keyring.FindStranger(); status.ok() && stranger.has_value()) {
     status = Status::Conflict(*stranger +
@@ -265,8 +307,8 @@ Task<Status> Visitor::Visit(Depth depth) {
   if (status.ok()) {
     upkeep_.set_visit_millis(archive_.NowMillis());
   }
-  env::KeepWorst(&status, archive_.notes.Put(Note::kUpkeep, {}, upkeep_));
   env::KeepWorst(&status, UpdateView());
+  env::KeepWorst(&status, archive_.notes.Put(Note::kUpkeep, {}, upkeep_));
   co_return status;
 }
 
@@ -280,12 +322,42 @@ Task<Status> Visitor::Leave() {
 
 // ---- What others see ----
 
+void Visitor::SetKeep(int64_t millis) {
+  const std::lock_guard lock(mutex_);
+  wanted_keep_millis_ = millis;
+}
+
+void Visitor::FollowKeep() {
+  pb::Keep& keep = *upkeep_.mutable_keep();
+  for (const auto& [node, path] : contents_.latest) {
+    const pb::Keep& reported = archive_.catalog.files().at(path).batch().keep();
+    if (reported.set_millis() > keep.set_millis()) {
+      keep = reported;
+    }
+  }
+  const std::lock_guard lock(mutex_);
+  if (const std::optional<int64_t> wanted = std::exchange(wanted_keep_millis_, std::nullopt)) {
+    keep.set_millis(*wanted);
+    keep.set_set_millis(std::max(keep.set_millis() + 1, archive_.NowMillis()));
+  }
+}
+
+int64_t Visitor::keep_millis() const {
+  return upkeep_.keep().set_millis() == 0 ? kDefaultKeepMillis : upkeep_.keep().millis();
+}
+
+Retention Visitor::RetentionNow() const {
+  return Retention::For(keep_millis(), archive_.NowMillis(), host_->options.utc_offset_millis);
+}
+
 Status Visitor::UpdateView() {
   const Files& files = archive_.catalog.files();
   contents_ = Summarize(files);
+  FollowKeep();
   TakeReports(*host_, files, contents_);
   KVFS_ASSIGN_OR_RETURN(std::set<env::NodeId> users, archive_.keyring.Users());
-  KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> awaited, tidier_.Awaited(contents_));
+  KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> awaited,
+                        tidier_.Awaited(contents_, RetentionNow()));
   KVFS_ASSIGN_OR_RETURN(Machines machines, archive_.keyring.machines());
   admin::VaultStatus status;
   status.set_place(attachment_.place());
@@ -294,6 +366,13 @@ Status Visitor::UpdateView() {
   status.set_incomplete_files(incomplete_files_);
   status.set_lost_files(upkeep_.lost_files());
   status.set_lost_millis(upkeep_.lost_millis());
+  status.set_keep_millis(keep_millis());
+  const auto earliest = std::ranges::find_if(contents_.batches, [&](const std::string& path) {
+    return IsCheckpoint(files.at(path).batch());
+  });
+  if (earliest != contents_.batches.end()) {
+    status.set_reach_millis(files.at(*earliest).millis());
+  }
   for (const auto& [path, file] : files) {
     status.set_stored_bytes(status.stored_bytes() + file.size());
     status.set_retired_bytes(status.retired_bytes() + (file.is_retired() ? file.size() : 0));

@@ -4,25 +4,27 @@
 // One task uses it, except where a function says otherwise. It borrows the host.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <set>
 
-#include "kvcore/journal/vault/chunk_upload.h"
+#include "kvcore/journal/vault/salvaging_storage.h"
 #include "kvcore/journal/vault/tidier.h"
+#include "kvcore/journal/vault/uploader.h"
 #include "kvcore/proto/vault_admin.pb.h"
 
 namespace kvfs::journal::vault {
 
 // Each includes the one before.
 enum class Depth : uint8_t {
-  kWrite,  // relies on the last listing
   kLook,   // lists the log
-  kList,   // lists the packs, and writes even if another machine is about to
-  kCheck,  // reads all files
-  kTidy,   // frees all that it can, without waiting for a day
+  kWrite,  // lists the packs too, because an upload builds on them
+  kList,   // frees space, and writes even if another machine is about to
+  kCheck,  // reads all files from the disk
+  kTidy,   // frees without waiting for a day; if the vault is full, also the latest states
 };
 
 class Visitor {
@@ -51,27 +53,46 @@ class Visitor {
     bool is_deferring = false;    // another machine is to upload what the vault lacks
   };
   View view() const;
+  // The next visit tells the vault to keep its states for that period.
+  void SetKeep(int64_t millis);
+  // Whether this machine has replaced its tree by the vault's, and has all later records from it.
+  bool has_supplied_tree() const { return has_supplied_tree_; }
   // Returns the records that the vault does not need from the journal, or nullopt for all.
   std::optional<Frontier> Dispensable() const;
 
  private:
+  using Room = Uploader::Room;
+  struct Written {
+    Status status;
+    bool has_uploaded = false;  // also without the new content, which makes `status` kNoSpace
+    bool is_full = false;
+  };
+
   Status CheckMachine() const;
   Task<Status> CheckRootFile();
   Task<Status> MakeDirectories();
   // Returns whether it has written keys.
   Task<Result<bool>> ExchangeKeys(Depth depth);
+  // Brings the catalog up to date.
+  Task<Status> Look(Depth* depth);
   Task<Status> Exchange(Depth depth);
+  // Uploads and frees, again if freeing has made room for an upload.
   Task<Status> Write(Depth depth);
-  Task<Status> Upload(bool is_checkpoint, bool uses_reserve);
-  // Tries again with the reserve, if that leads to freeing. Else it returns `no_space`.
-  Task<Status> UploadToFullVault(Status no_space);
+  Task<Written> UploadAsFits(bool is_eager);
+  Task<Status> Upload(Urge urge, Room room);
+  // Returns whether it has deleted retired files.
+  Task<Result<bool>> Free(bool is_eager, bool is_full);
+  void FollowKeep();
+  int64_t keep_millis() const;
+  Retention RetentionNow() const;
   Status MarkDamaged();
   Result<bool> LeavesUploadToPeer();
   Status UpdateView();
 
   const Host* const host_;
   const pb::Attachment attachment_;
-  const std::unique_ptr<Storage> storage_;
+  const std::unique_ptr<Storage> place_;
+  SalvagingStorage storage_{place_.get()};
   Archive archive_;
   ChunkUpload chunks_{host_, &archive_};
   Tidier tidier_{host_, &archive_};
@@ -83,8 +104,11 @@ class Visitor {
   std::optional<int64_t> deferring_since_;  // without the vault gaining records
   Frontier deferred_at_;
 
-  mutable std::mutex mutex_;  // guards the next
+  std::atomic<bool> has_supplied_tree_{false};
+
+  mutable std::mutex mutex_;  // guards the rest
   View view_;
+  std::optional<int64_t> wanted_keep_millis_;
 };
 
 }  // namespace kvfs::journal::vault

@@ -24,7 +24,8 @@ bool IsKnownNote(ByteView name) {
        "check-content"});
   constexpr std::array kPrefixes =
       std::to_array<ByteView>({"promise", "unsynced", "chunk-hint", "merkle-", "layout", "staged",
-                               "branch-log", "invitation/", replication::kHistoryNotes});
+                               "branch-log", "invitation/", "vault/", "vaults/",
+                               replication::kHistoryNotes});
   return std::find(kNames.begin(), kNames.end(), name) != kNames.end() ||
          std::any_of(kPrefixes.begin(), kPrefixes.end(),
                      [&](ByteView prefix) { return name.starts_with(prefix); });

@@ -118,8 +118,9 @@ TEST_F(Vault, DeletesATornKeysFileAfterADay) {
   EXPECT_FALSE(place.files.contains(torn));
 }
 
-TEST_F(Vault, StaysNearTheSizeOfTheLiveData) {
+TEST_F(Vault, WithoutStatesStaysNearTheSizeOfTheLiveData) {
   WriteDocuments();
+  Keep(0);
   const size_t days = test::IsLongRun() ? 365 : 16;
   for (size_t day = 0; day < days; ++day) {
     for (const size_t machine : {kA, kB}) {
@@ -133,6 +134,77 @@ TEST_F(Vault, StaysNearTheSizeOfTheLiveData) {
   RecordProperty("vault_bytes", std::to_string(place.size()));
   RecordProperty("live_bytes", std::to_string(kDocuments * kDocumentBytes + 200'000));
   EXPECT_LT(place.size(), (kDocuments * kDocumentBytes + 200'000) * 3 / 2 + 1'000'000);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, MonthOfStatesCostsLittleMoreThanItsUploads) {
+  WriteDocuments();
+  SyncAll();
+  const uint64_t before = place.written_bytes;
+  const size_t days = test::IsLongRun() ? 30 : 8;
+  for (size_t day = 0; day < days; ++day) {
+    for (const size_t machine : {kA, kB}) {
+      EXPECT_EQ(Sync(machine), "");
+      Work(machine, (2 * day) + machine);
+      Write(machine, "daily", RandomBytes(200'000));
+      EXPECT_EQ(Sync(machine), "");
+    }
+    Sleep(kDay);
+  }
+  const uint64_t live = (kDocuments * kDocumentBytes) + 200'000;
+  RecordProperty("vault_bytes", std::to_string(place.size()));
+  RecordProperty("live_bytes", std::to_string(live));
+  RecordProperty("uploaded_bytes", std::to_string(place.written_bytes - before));
+  EXPECT_LT(place.size(), (live * 13 / 10) + place.written_bytes - before);
+  ExpectRecovery();
+}
+
+TEST_F(Vault, DeletedFileKeepsItsSpaceForThirtyDays) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  const int64_t with_file = WallMillis();
+  const journal::Frontier records = confirmed_;
+  Sleep(kDay);
+  Remove(kA, "large");
+  SyncAll(Depth::kTidy);
+  Sleep(29 * kDay);
+  SyncAll(Depth::kTidy);
+  ExpectHolds(RecoverAt(with_file), records);
+  EXPECT_LE(StatusOf(kB).reach_millis(), with_file);
+  Sleep(3 * kDay);
+  EXPECT_LT(place.size(), 1'500'000U);
+  EXPECT_GT(StatusOf(kB).reach_millis(), with_file);
+  ExpectRecovery();
+}
+
+class FullVault : public Vault {
+ protected:
+  // Only the space of a file that was deleted so many days ago can make room for the new one.
+  void FillAfter(int64_t days) {
+    Write(kA, "old", RandomBytes(2'000'000));
+    SyncAll();
+    Sleep(kDay);
+    Remove(kA, "old");
+    SyncAll(Depth::kTidy);
+    Sleep(days * kDay);
+    place.capacity = place.size() + 500'000;
+    Write(kA, "new", RandomBytes(1'500'000));
+  }
+};
+
+TEST_F(FullVault, GivesUpOldStatesByItself) {
+  FillAfter(8);
+  EXPECT_EQ(Sync(kA), "");
+  ExpectRecovery();
+}
+
+TEST_F(FullVault, GivesUpTheLastWeekOnlyWhenItIsTidied) {
+  FillAfter(2);
+  EXPECT_THAT(Sync(kA), HasSubstr("full"));
+  Sleep(kDay);
+  EXPECT_THAT(Sync(kA), HasSubstr("full"));
+  EXPECT_THAT(StuckJobs(kA), ::testing::Not(IsEmpty()));
+  EXPECT_EQ(Sync(kA, Depth::kTidy), "");
   ExpectRecovery();
 }
 

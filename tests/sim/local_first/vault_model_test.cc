@@ -1,4 +1,6 @@
 // Random work on machines that share a failing vault, with a recovery after each step.
+#include <ranges>
+
 #include "kvcore/journal/vault/reserve.h"
 #include "tests/sim/local_first/vault_test_support.h"
 #include "tests/support/seeds.h"
@@ -76,11 +78,63 @@ TEST_P(VaultModel, RecoveryHasEveryConfirmedChangeAfterEachStep) {
     Remove(kA, name);
   }
   SyncAll();
+  Keep(0);
   Sleep(kDay + kHour);  // for the files that a failure has torn
   SyncAll(Depth::kTidy, 3);
   place.files.erase(vault::kReservePath);  // it keeps the size of the longest log
   EXPECT_LT(place.size(), 200'000U);
   ExpectRecovery();
+}
+
+TEST_P(VaultModel, OneDamagedFileCostsOnlyTheContentInIt) {
+  for (int step = 0; step < 12; ++step) {
+    Step(Draw(3));
+  }
+  SyncAll();
+  const Recovered sound = Recover();
+  for (const auto& [path, content] : std::map(place.files)) {
+    SCOPED_TRACE(path);
+    vault::SimPlace damaged = place;
+    const uint64_t offset = Draw(content.size());
+    const uint64_t kind = Draw(3);
+    if (kind == 0) {
+      damaged.files.erase(path);
+    } else if (kind == 1) {
+      damaged.files[path][offset] ^= 1;
+    } else {
+      damaged.bad_bytes[path] = offset;
+    }
+    const Recovered recovered = RecoverFrom(std::move(damaged));
+    ASSERT_TRUE(recovered.status.ok()) << recovered.status.ToString();
+    EXPECT_EQ(recovered.records, sound.records);
+    const bool may_have_chunks =
+        path.starts_with(vault::kPacksDirectory) ||
+        (path.starts_with(vault::kLogDirectory) && content.size() >= 3 * vault::kPaddingUnit);
+    if (!may_have_chunks) {
+      EXPECT_EQ(recovered.unreadable_files, 0U);
+    }
+  }
+}
+
+TEST_P(VaultModel, EachDayOfThePeriodKeepsItsLastState) {
+  constexpr size_t kKeptDays = 4;
+  Keep(kKeptDays * kDay);
+  std::vector<std::pair<int64_t, journal::Frontier>> states;
+  for (size_t day = 0; day < 2 * kKeptDays && !HasFailure(); ++day) {
+    SCOPED_TRACE(day);
+    for (int step = 0; step < 6; ++step) {
+      Step(Draw(3));
+    }
+    SyncAll();
+    const int64_t midnight = vault::Retention().StartOfDay(WallMillis()) + vault::kDayMillis;
+    states.emplace_back(midnight - 1, confirmed_);
+    Sleep(((midnight - WallMillis()) * 1000) + kHour);
+    SyncAll(Depth::kTidy, 1);
+    for (const auto& [millis, records] :
+         states | std::views::reverse | std::views::take(kKeptDays)) {
+      ExpectHolds(RecoverAt(millis), records);
+    }
+  }
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, VaultModel, test::SeedParameters(3));

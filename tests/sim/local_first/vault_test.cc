@@ -76,6 +76,88 @@ TEST_F(Vault, BadSectorCostsARecoveryOnlyTheFileThatLiesThere) {
   EXPECT_EQ(recovered.unreadable_files, 1U);
 }
 
+TEST_F(Vault, CheckRepairsABadSectorInAnyFile) {
+  Write(kA, "large", RandomBytes(700'000));
+  SyncAll();
+  for (const auto& [path, content] : std::map(place.files)) {
+    if (path == vault::kReservePath || !place.files.contains(path)) {
+      continue;
+    }
+    SCOPED_TRACE(path);
+    place.bad_bytes[path] = place.random->Next() % content.size();
+    EXPECT_EQ(Sync(kA, Depth::kCheck), "");
+    ExpectRecovery();
+  }
+}
+
+TEST_F(Vault, MachineKeepsItsVersionUntilTheNextIsReadable) {
+  const Bytes old_version = RandomBytes(1'500'000);
+  const Bytes new_version = RandomBytes(1'500'000);
+  Write(kA, "report", old_version);
+  SyncAll();
+  RunOnly({kA});
+  const auto before = place.files;
+  Write(kA, "report", new_version);
+  EXPECT_EQ(Sync(kA), "");
+  SwitchOff(kA);
+  const auto pack = std::ranges::find_if(place.files, [&](const auto& file) {
+    return file.first.starts_with(vault::kPacksDirectory) && !before.contains(file.first);
+  });
+  pack->second[1000] ^= 1;
+  Boot(kB);
+  EXPECT_THAT(Sync(kB), HasSubstr("damaged"));
+  EXPECT_TRUE(Read(kB, "report") == old_version);
+  Boot(kA);
+  EXPECT_EQ(Sync(kA), "");
+  EXPECT_EQ(Sync(kB), "");
+  EXPECT_TRUE(Shows(kB, "report", new_version));
+}
+
+TEST_F(Vault, ChangeWaitsForAPackThatArrivesLate) {
+  const Bytes film = RandomBytes(1'500'000);
+  RunOnly({kA});
+  const auto before = place.files;
+  Write(kA, "film", film);
+  EXPECT_EQ(Sync(kA), "");
+  SwitchOff(kA);
+  auto complete = place.files;
+  std::erase_if(place.files, [&](const auto& file) {
+    return file.first.starts_with(vault::kPacksDirectory) && !before.contains(file.first);
+  });
+  Boot(kB);
+  EXPECT_THAT(Sync(kB), HasSubstr("has not arrived"));
+  place.files.merge(complete);
+  EXPECT_EQ(Sync(kB), "");
+  EXPECT_TRUE(Shows(kB, "film", film));
+}
+
+TEST_F(Vault, DiskThatComesBackGetsWhatItLacksBeforeTheNextUpload) {
+  RunOnly({kA});
+  const auto first_disk = place.files;
+  Write(kA, "last week", RandomBytes(1'500'000));
+  EXPECT_EQ(Sync(kA), "");
+  place.files = first_disk;
+  Write(kA, "note", "today");
+  Sleep(30 * kSecond);
+  EXPECT_EQ(StatusOf(kA).behind_changes(), 0U);
+  ExpectHolds(Recover(), RecordsOn(kA));
+}
+
+TEST_F(Vault, MissingDiskIsAWarningAfterAWeek) {
+  RunOnly({kA});
+  place.files.clear();
+  Write(kA, "note", "hello");
+  const auto has_failed = [&] {
+    return std::ranges::any_of(nodes_.node(kA)->jobs()->ListStuck(), [](const env::JobState& job) {
+      return job.name == "vault" && job.last_error.code() == Code::kIoError;
+    });
+  };
+  Sleep(6 * kDay);
+  EXPECT_FALSE(has_failed());
+  Sleep(2 * kDay);
+  EXPECT_TRUE(has_failed());
+}
+
 TEST_F(Vault, RecoveryMakesNoCallForEachLogFile) {
   constexpr uint64_t kBatches = 40;
   const uint64_t before = Recover().calls;

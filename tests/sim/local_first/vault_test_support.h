@@ -5,6 +5,7 @@
 #include "kvcore/journal/vault/phrase.h"
 #include "kvcore/journal/vault/recovery.h"
 #include "kvcore/journal/vault/sim_storage_test_support.h"
+#include "kvcore/journal/vault/tree_walk.h"
 #include "kvcore/journal/vault/vaults.h"
 #include "kvcore/model/pk_items.h"
 #include "kvcore/node/access/vault_membership.h"
@@ -74,6 +75,11 @@ class Vault : protected WithPlace, public FiveMachines {
     JoinInto(&confirmed_, records);
     return "";
   }
+  void Keep(int64_t micros) {
+    ASSERT_TRUE(nodes_.Run(VaultsOf(kA)->Add("v", "", micros / 1000)).ok());
+    SyncAll(Depth::kList, 1);
+  }
+  int64_t WallMillis() { return nodes_.world().env().clock->WallNanos() / 1'000'000; }
   // As a hostile program on C would, which ignores that it was removed.
   void SyncCDespiteItsNotices() {
     for (const size_t machine : {kA, kB}) {  // or they would put the notices back
@@ -133,8 +139,40 @@ class Vault : protected WithPlace, public FiveMachines {
     testing::MemoryLocalStore store;
     return RecoverInto(&store, std::move(copy), distrusted);
   }
+  Recovered RecoverAt(int64_t millis) {
+    testing::MemoryLocalStore store;
+    return RecoverInto(&store, place, "", millis);
+  }
+  static Task<Result<uint64_t>> CountUnreadable(vault::Recovery* recovery,
+                                                replication::LocalStore* store,
+                                                env::Scheduler* scheduler) {
+    const fs::FilesystemRules rules;
+    const journal::TreeStore tree(store, &rules);
+    uint64_t unreadable = 0;
+    std::vector<std::vector<client::ChunkDrop>> files;
+    const vault::VisitFile announce = [&](client::ChunkRef file) -> Task<Status> {
+      KVFS_CO_ASSIGN_OR_RETURN(auto tops,
+                               tree.TopChunks(file, client::TreeRules::Kept::kUnlessDeleted));
+      KVFS_CO_ASSIGN_OR_RETURN(const bool lacks_bytes, tree.LacksBytes(file));
+      unreadable += lacks_bytes ? 1 : 0;
+      recovery->chunks()->Announce(files.emplace_back(std::move(tops)));
+      co_return Status::Ok();
+    };
+    const Status walked = co_await vault::ForEachFile(store, &rules, scheduler, &announce);
+    KVFS_CO_RETURN_IF_ERROR(walked);
+    const vault::VisitChunk read = [&](client::ChunkDrop chunk) {
+      return recovery->chunks()->Read(Bytes(AsBytes(chunk.id)));
+    };
+    for (const auto& tops : files) {
+      const Status done = co_await vault::ForEachChunk(tops, &rules, &read);
+      unreadable += done.ok() ? 0 : 1;
+      recovery->chunks()->EndFile();
+    }
+    co_await recovery->chunks()->Cancel();
+    co_return unreadable;
+  }
   Recovered RecoverInto(testing::MemoryLocalStore* store, vault::SimPlace copy,
-                        const std::string& distrusted = "") {
+                        const std::string& distrusted = "", int64_t until_millis = INT64_MAX) {
     copy.calls = 0;
     copy.calls_that_change = 0;
     copy.fail_one_in = 0;
@@ -148,13 +186,14 @@ class Vault : protected WithPlace, public FiveMachines {
         vault::Recovery::Open({&storage, store, &rules, membership,
                                nodes_.world().machine(kMachines).env().clock, place.scheduler},
                               phrase_));
-    const auto state = recovery.ok() ? nodes_.Run((*recovery)->Rebuild()) : recovery.status();
-    const auto verdict =
-        state.ok() ? nodes_.Run((*recovery)->ReadContent([](uint64_t) {})) : state.status();
+    const auto state =
+        recovery.ok() ? nodes_.Run((*recovery)->Rebuild(until_millis)) : recovery.status();
+    const auto verdict = state.ok()
+                             ? nodes_.Run(CountUnreadable(recovery->get(), store, place.scheduler))
+                             : state.status();
     EXPECT_EQ(copy.calls_that_change, 0U);
     return verdict.ok()
-               ? Recovered{{},         state->records, verdict->unreadable_files, TreeIn(store),
-                           copy.calls, state->writes}
+               ? Recovered{{}, state->records, *verdict, TreeIn(store), copy.calls, state->writes}
                : Recovered{verdict.status(), {}};
   }
   static void ExpectHolds(const Recovered& recovered, const journal::Frontier& confirmed) {

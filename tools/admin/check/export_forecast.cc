@@ -39,6 +39,26 @@ void ExportForecast::AnnounceMore() {
   }
 }
 
+uint64_t ExportForecast::Measure() const {
+  uint64_t bytes = 0;
+  std::set<fs::Ino> seen;
+  for (std::vector<fs::InodeRef> left = unvisited_; !left.empty();) {
+    const fs::InodeRef next = left.back();
+    left.pop_back();
+    if (!seen.insert(next.ino).second) {
+      continue;
+    }
+    if (next.ino == next.home) {
+      std::vector<fs::StoredTree::Name> names;
+      (void)tree_->ListNames(next.ino, &names);
+      left.append_range(names | std::views::transform(&fs::StoredTree::Name::ref));
+    } else if (const auto versions = tree_->Load(next); versions.ok()) {
+      bytes += versions->front().record.size();
+    }
+  }
+  return bytes;
+}
+
 void ExportForecast::EndFile() {
   announced_.pop_front();
   read_ahead_->EndFile();

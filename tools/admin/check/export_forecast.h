@@ -13,8 +13,11 @@ namespace kvfs::tools {
 
 class ExportForecast {
  public:
-  ExportForecast(fs::StoredTree* tree, journal::vault::ReadAhead* read_ahead)
-      : tree_(tree), read_ahead_(read_ahead) {}
+  ExportForecast(fs::StoredTree* tree, fs::InodeRef top, journal::vault::ReadAhead* read_ahead)
+      : tree_(tree), read_ahead_(read_ahead), unvisited_{top} {}
+
+  // Returns the sum of the sizes of the files that are yet to come. It walks them all.
+  uint64_t Measure() const;
 
   // Call it for each name of a file that the export comes to. The export may leave some out.
   void Reach(fs::Ino file);
@@ -27,7 +30,7 @@ class ExportForecast {
 
   fs::StoredTree* const tree_;
   journal::vault::ReadAhead* const read_ahead_;
-  std::vector<fs::InodeRef> unvisited_{{fs::kRootIno, fs::kRootIno}};  // the next one last
+  std::vector<fs::InodeRef> unvisited_;  // the next one last
   std::set<fs::Ino> visited_;  // the directories, and the files with chunks and several names
   std::deque<fs::Ino> announced_;
   bool is_in_file_ = false;  // the export has reached the first announced file

@@ -4,7 +4,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <filesystem>
 #include <map>
 #include <set>
@@ -15,6 +17,7 @@
 #include "fs/model/names.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "tools/admin/check/export_forecast.h"
+#include "tools/admin/check/export_mark.h"
 #include "tools/admin/check/offline_access.h"
 #include "tools/backup/free_name.h"
 #include "tools/backup/posix_sink.h"
@@ -61,6 +64,7 @@ struct ExportDirectory {
   UniqueFd fd;
   std::string path;  // below the target, with a leading slash; empty for the target itself
   std::set<Bytes> taken;
+  size_t depth = 0;
 };
 
 // Its methods return only the errors that end the export.
@@ -68,18 +72,67 @@ class Exporter {
  public:
   // `local` is null if there are no machine-local files.
   Exporter(const ExportRequest& request, ExportSource* shared, ExportSource* local)
-      : request_(request), shared_(shared), local_(local) {
-    if (request.read_ahead != nullptr) {
-      forecast_.emplace(&shared->tree, request.read_ahead);
-    }
-  }
+      : request_(request), shared_(shared), local_(local) {}
 
   Result<ExportCounts> Run() {
+    KVFS_ASSIGN_OR_RETURN(const fs::InodeRef part, FindPart());
+    KVFS_RETURN_IF_ERROR(OpenTarget());
+    const Status written = WriteTree(part);
+    if (written.ok()) {
+      return counts_;
+    }
+    if (is_trial()) {
+      return written;
+    }
+    if (mark_.has_value()) {
+      (void)mark_->Save();  // if it fails, the next run only writes more again
+      return written;
+    }
+    return Status(written.code(), written.message() + "; the export is incomplete, so empty " +
+                                      request_.target + " before you repeat it");
+  }
+
+ private:
+  bool is_trial() const { return request_.target.empty(); }
+  bool resumes() const { return mark_.has_value() && mark_->resumes(); }
+
+  Result<fs::InodeRef> FindPart() {
+    fs::InodeRef ref{fs::kRootIno, fs::kRootIno};
+    for (const std::filesystem::path& step :
+         std::filesystem::path(request_.only).lexically_normal().relative_path()) {
+      if (step.empty() || step == ".") {
+        continue;
+      }
+      const auto names = ref.ino == ref.home ? NamesIn(shared_, ref.ino, request_.only)
+                                             : std::vector<fs::StoredTree::Name>();
+      const auto found = std::ranges::find(names, step.string(), &fs::StoredTree::Name::name);
+      if (found == names.end()) {
+        return Status::NotFound("that state has no " + request_.only +
+                                "; write the path as seen from the top of the folder");
+      }
+      ref = found->ref;
+      only_.push_back(found->name);
+    }
+    return ref;
+  }
+
+  Status OpenTarget() {
+    if (is_trial()) {
+      return Status::Ok();
+    }
     KVFS_RETURN_IF_ERROR(MakeDirectories(request_.target));
     top_.fd = UniqueFd(open(request_.target.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (top_.fd.get() < 0) {
       return ErrnoStatus("cannot open " + request_.target, errno);
     }
+    if (!request_.mark.empty()) {
+      KVFS_ASSIGN_OR_RETURN(mark_, ExportMark::Open(top_.fd.get(), request_.target, request_.mark));
+      top_.taken.insert(ExportMark::Name());
+    }
+    return Status::Ok();
+  }
+
+  Status WriteTree(fs::InodeRef part) {
     Prepare(shared_);
     if (local_ != nullptr) {
       Prepare(local_);
@@ -87,17 +140,30 @@ class Exporter {
         shadows_[shadow.name] = shadow.ref;
       }
     }
+    if (request_.read_ahead != nullptr) {
+      forecast_.emplace(&shared_->tree, part, request_.read_ahead);
+      counts_.whole_bytes = request_.measures ? forecast_->Measure() : 0;
+    }
     KVFS_RETURN_IF_ERROR(FillDirectory(shared_, fs::kRootIno, &top_));
-    KVFS_RETURN_IF_ERROR(WriteNameless(shared_));
-    KVFS_RETURN_IF_ERROR(local_ == nullptr ? Status::Ok() : WriteNameless(local_));
+    if (only_.empty()) {
+      KVFS_RETURN_IF_ERROR(WriteNameless(shared_));
+      KVFS_RETURN_IF_ERROR(local_ == nullptr ? Status::Ok() : WriteNameless(local_));
+    }
+    KVFS_RETURN_IF_ERROR(ShowProgress());  // the last file may have met an outage
+    if (is_trial()) {
+      return Status::Ok();
+    }
+    if (mark_.has_value()) {
+      KVFS_RETURN_IF_ERROR(Checked(mark_->Remove(), "write", ""));
+    }
     KVFS_RETURN_IF_ERROR(FinishDirectory(shared_, fs::kRootIno, top_));
     // The user may delete the store next.
-    KVFS_RETURN_IF_ERROR(Checked(posix_sink::Sync(top_.fd.get()), "write", ""));
-    return counts_;
+    return Checked(posix_sink::Sync(top_.fd.get()), "write", "");
   }
 
- private:
-  std::string Shown(const std::string& path) const { return request_.target + path; }
+  std::string Shown(const std::string& path) const {
+    return is_trial() ? "." + path : request_.target + path;
+  }
 
   Status Checked(int error, const std::string& verb, const std::string& path) const {
     return error == 0 ? Status::Ok() : ErrnoStatus("cannot " + verb + " " + Shown(path), error);
@@ -119,7 +185,10 @@ class Exporter {
     return status;
   }
 
-  Status ShowProgress() const {
+  Status ShowProgress() {
+    if (mark_.has_value()) {
+      KVFS_RETURN_IF_ERROR(Checked(mark_->SaveNowAndThen(), "write", ""));
+    }
     return request_.progress(counts_) ? Status::Ok() : Status::Unavailable("interrupted");
   }
 
@@ -178,6 +247,12 @@ class Exporter {
       KVFS_RETURN_IF_ERROR(FillDirectory(local_, shadow->ino, directory));
     }
     std::vector<fs::StoredTree::Name> names = NamesIn(source, ino, Shown(directory->path));
+    if (directory->depth < only_.size()) {
+      std::erase_if(names, [&](const auto& name) { return name.name != only_[directory->depth]; });
+    }
+    if (mark_.has_value()) {
+      directory->taken.insert(ExportMark::PartialName());
+    }
     for (fs::StoredTree::Name& name : names) {
       name.name = directory->Claim(name.name);
     }
@@ -221,6 +296,9 @@ class Exporter {
       xattr->set_name(key);
       xattr->set_value(value);
     }
+    if (is_trial()) {
+      return Status::Ok();
+    }
     posix_sink::Refusals refusals;
     const int rights =
         posix_sink::SetRights(directory, name, entry, posix_sink::Xattrs::kExact, &refusals);
@@ -230,8 +308,13 @@ class Exporter {
   }
 
   Result<ExportDirectory> MakeDirectory(const ExportDirectory& parent, const Bytes& name) const {
-    ExportDirectory directory{.path = parent.path + "/" + name};
-    if (mkdirat(parent.fd.get(), name.c_str(), S_IRWXU) == 0) {
+    ExportDirectory directory{.path = parent.path + "/" + name, .depth = parent.depth + 1};
+    if (is_trial()) {
+      return directory;
+    }
+    if (mkdirat(parent.fd.get(), name.c_str(), S_IRWXU) == 0 ||
+        (errno == EEXIST && resumes() &&
+         fchmodat(parent.fd.get(), name.c_str(), S_IRWXU, AT_SYMLINK_NOFOLLOW) == 0)) {
       directory.fd = UniqueFd(
           openat(parent.fd.get(), name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
     }
@@ -239,6 +322,28 @@ class Exporter {
       return ErrnoStatus("cannot create " + Shown(directory.path), errno);
     }
     return directory;
+  }
+
+  // Sets errno if it fails.
+  bool Link(const std::string& first, const ExportDirectory& parent, const Bytes& name) const {
+    if (linkat(top_.fd.get(), first.c_str() + 1, parent.fd.get(), name.c_str(), 0) == 0) {
+      return true;
+    }
+    struct stat original{};
+    struct stat found{};
+    return errno == EEXIST &&
+           fstatat(top_.fd.get(), first.c_str() + 1, &original, AT_SYMLINK_NOFOLLOW) == 0 &&
+           fstatat(parent.fd.get(), name.c_str(), &found, AT_SYMLINK_NOFOLLOW) == 0 &&
+           original.st_ino == found.st_ino;
+  }
+
+  bool Relink(ExportSource* source, fs::InodeRef ref, const std::string& first,
+              const ExportDirectory& parent, const Bytes& name) const {
+    const auto versions = source->tree.Load(ref);
+    return versions.ok() &&
+           mark_->Look(parent.fd.get(), name, EntryOf(versions->front().record, name)) !=
+               ExportMark::Found::kChanged &&
+           unlinkat(parent.fd.get(), name.c_str(), 0) == 0 && Link(first, parent, name);
   }
 
   // `name` has been claimed in `parent`.
@@ -263,8 +368,12 @@ class Exporter {
       forecast_->Reach(ref.ino);
     }
     if (const auto first = source->linked.find(ref.ino); first != source->linked.end()) {
-      if (linkat(top_.fd.get(), first->second.c_str() + 1, parent->fd.get(), name.c_str(), 0) ==
-          0) {
+      if (is_trial() || Link(first->second, *parent, name)) {
+        ++counts_.entries;
+        return Status::Ok();
+      }
+      // The first name has a new file if the earlier run's was not known to be durable.
+      if (errno == EEXIST && resumes() && Relink(source, ref, first->second, *parent, name)) {
         ++counts_.entries;
         return Status::Ok();
       }
@@ -286,44 +395,105 @@ class Exporter {
 
   Status WriteFile(ExportSource* source, const fs::StoredTree::Version& version, const Bytes& name,
                    const ExportDirectory& parent) {
+    using Found = ExportMark::Found;
     const std::string path = parent.path + "/" + name;
-    backup::Entry entry = EntryOf(version.record, name);
-    entry.set_target(version.inline_bytes);
-    UniqueFd file;
-    if (const int error = posix_sink::Create(parent.fd.get(), name, entry, &file); error != 0) {
-      return Tolerate(Checked(error, "create", path), path);
+    const Found found = mark_.has_value()
+                            ? mark_->Look(parent.fd.get(), name, EntryOf(version.record, name))
+                            : Found::kNothing;
+    if (found == Found::kChanged) {
+      request_.report({Shown(path), "refused",
+                       Shown(path) + " has changed since it was written, and stays as it is"});
+      return Status::Ok();
     }
-    if (S_ISREG(entry.mode())) {
-      const std::optional<fs::StoredTree::Version> spool = TakeSpoolOf(source, version);
-      const fs::StoredTree::Version& content = spool.has_value() ? *spool : version;
-      fs::StoredTree& tree = spool.has_value() ? local_->tree : source->tree;
-      Status written;
-      Status may_go_on;
-      const fs::Errno read = tree.ReadData(content, [&](uint64_t offset, ByteView bytes) {
-        counts_.bytes += bytes.size();
-        written = Checked(posix_sink::Write(file.get(), offset, bytes), "write", path);
-        may_go_on = ShowProgress();
-        return written.ok() && may_go_on.ok();
-      });
-      if (read.ok()) {
-        written = Checked(posix_sink::Close(std::move(file), content.record.size()), "write", path);
-      }
-      if (!read.ok() || !written.ok()) {
-        // A part of a file would pass for the whole.
-        if (unlinkat(parent.fd.get(), name.c_str(), 0) != 0) {
-          return ErrnoStatus("cannot remove the incomplete " + Shown(path), errno);
-        }
-        if (written.ok() && may_go_on.ok()) {
-          ReportUnreadable(Shown(path), read, "it was not exported");
-        }
-        return may_go_on.ok() ? Tolerate(written, path) : may_go_on;
+    if (found == Found::kComplete) {
+      counts_.bytes += version.record.size();
+      counts_.kept_bytes += version.record.size();
+    } else {
+      KVFS_ASSIGN_OR_RETURN(const bool is_written,
+                            is_trial() ? CopyContent(source, version, UniqueFd(), path)
+                                       : CreateFile(source, version, name, parent));
+      if (!is_written) {
+        return Status::Ok();
       }
     }
     ++counts_.entries;
     if (version.record.nlink() > 1 && !version.lost.has_value()) {
       source->linked.emplace(version.ref.ino, path);
     }
-    return SetAttributes(source, version, parent.fd.get(), name, path);
+    return Status::Ok();
+  }
+
+  // Renames the partial file. Sets errno if it fails.
+  bool GiveName(int directory, const Bytes& name) const {
+    // The target may take names that differ only in case for one.
+    if (!resumes() && faccessat(directory, name.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
+      errno = EEXIST;
+      return false;
+    }
+    return renameat(directory, ExportMark::PartialName().c_str(), directory, name.c_str()) == 0;
+  }
+
+  // Returns false after reporting why the file is not there.
+  Result<bool> CreateFile(ExportSource* source, const fs::StoredTree::Version& version,
+                          const Bytes& name, const ExportDirectory& parent) {
+    const std::string path = parent.path + "/" + name;
+    const int directory = parent.fd.get();
+    const Bytes first_name = mark_.has_value() ? ExportMark::PartialName() : name;
+    backup::Entry entry = EntryOf(version.record, name);
+    entry.set_target(version.inline_bytes);
+    UniqueFd file;
+    int error = posix_sink::Create(directory, first_name, entry, &file);
+    if (error == EEXIST && resumes() && unlinkat(directory, first_name.c_str(), 0) == 0) {
+      error = posix_sink::Create(directory, first_name, entry, &file);
+    }
+    if (error != 0) {
+      KVFS_RETURN_IF_ERROR(Tolerate(Checked(error, "create", path), path));
+      return false;
+    }
+    Result<bool> is_whole = CopyContent(source, version, std::move(file), path);
+    if (is_whole.ok() && *is_whole) {
+      KVFS_RETURN_IF_ERROR(SetAttributes(source, version, directory, first_name, path));
+      if (first_name == name || GiveName(directory, name)) {
+        return true;
+      }
+      const Status refused = Tolerate(Checked(errno, "create", path), path);
+      is_whole = refused.ok() ? Result<bool>(false) : refused;
+    }
+    // A part of a file would pass for the whole.
+    if (unlinkat(directory, first_name.c_str(), 0) != 0) {
+      return ErrnoStatus("cannot remove the incomplete " + Shown(path), errno);
+    }
+    return is_whole;
+  }
+
+  // Returns false after reporting why the file is not whole. A trial passes no `file`.
+  Result<bool> CopyContent(ExportSource* source, const fs::StoredTree::Version& version,
+                           UniqueFd file, const std::string& path) {
+    if (!S_ISREG(version.record.mode())) {
+      return true;
+    }
+    const std::optional<fs::StoredTree::Version> spool = TakeSpoolOf(source, version);
+    const fs::StoredTree::Version& content = spool.has_value() ? *spool : version;
+    fs::StoredTree& tree = spool.has_value() ? local_->tree : source->tree;
+    Status written;
+    Status may_go_on;
+    const fs::Errno read = tree.ReadData(content, [&](uint64_t offset, ByteView bytes) {
+      counts_.bytes += bytes.size();
+      if (file.valid()) {
+        written = Checked(posix_sink::Write(file.get(), offset, bytes), "write", path);
+      }
+      may_go_on = ShowProgress();
+      return written.ok() && may_go_on.ok();
+    });
+    KVFS_RETURN_IF_ERROR(may_go_on);
+    if (read.ok() && written.ok() && file.valid()) {
+      written = Checked(posix_sink::Close(std::move(file), content.record.size()), "write", path);
+    }
+    if (!read.ok() && written.ok()) {
+      ReportUnreadable(Shown(path), read, "it was not exported");
+    }
+    KVFS_RETURN_IF_ERROR(Tolerate(written, path));
+    return read.ok() && written.ok();
   }
 
   // Rescues what no path leads to: the contents of a damaged directory, or of one that another
@@ -341,7 +511,7 @@ class Exporter {
            source->tree.ListNames(ino, &names).ok() && names.empty())) {
         continue;
       }
-      if (lost_and_found_.fd.get() < 0) {
+      if (lost_and_found_.path.empty()) {
         KVFS_ASSIGN_OR_RETURN(lost_and_found_, MakeDirectory(top_, top_.Claim("lost+found")));
       }
       const Bytes& last_name = record.sole_link().name();
@@ -359,13 +529,18 @@ class Exporter {
   ExportSource* const local_;
   // The root of the local store. A shadow's name is the shared directory's inode number.
   std::map<Bytes, fs::InodeRef> shadows_;
+  std::vector<Bytes> only_;  // the names on the way to the one part that is wanted
   std::optional<ExportForecast> forecast_;
+  std::optional<ExportMark> mark_;
   ExportDirectory top_;
   ExportDirectory lost_and_found_;  // made when it is needed
   ExportCounts counts_;
 };
 
 Status CheckExportTarget(const ExportRequest& request) {
+  if (request.target.empty() || (!request.mark.empty() && ExportMark::TextIn(request.target))) {
+    return Status::Ok();
+  }
   if (IsWithin(request.target, request.data_directory)) {
     return Status::InvalidArgument(request.target +
                                    " is inside the data directory; export to another place");
@@ -413,13 +588,7 @@ Result<ExportCounts> Export(const ExportRequest& request) {
                       opened.error().message() + "; no machine-local file was exported"});
     }
   }
-  auto counts = Exporter(request, &shared, local ? &*local : nullptr).Run();
-  if (!counts.ok()) {
-    return Status(counts.error().code(), counts.error().message() +
-                                             "; the export is incomplete, so empty " +
-                                             request.target + " before you repeat it");
-  }
-  return counts;
+  return Exporter(request, &shared, local ? &*local : nullptr).Run();
 }
 
 }  // namespace kvfs::tools

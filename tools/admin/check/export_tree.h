@@ -19,7 +19,8 @@ namespace kvfs::tools {
 struct ExportCounts {
   uint64_t entries = 0;
   uint64_t bytes = 0;        // of content, without holes
-  uint64_t whole_bytes = 0;  // an estimate, from the size of the store
+  uint64_t kept_bytes = 0;   // of those, what an earlier run has written
+  uint64_t whole_bytes = 0;  // an estimate
 };
 
 struct ExportProblem {
@@ -34,9 +35,14 @@ struct ExportRequest {
   std::shared_ptr<const SecretKey> key;  // if set, it takes the place of `encryption`
   // If set, it supplies all chunks, by their ids.
   std::function<Task<Result<Bytes>>(Bytes)> read_chunk;
-  journal::vault::ReadAhead* read_ahead = nullptr;    // of `read_chunk`; it is told of the files
-  std::optional<uint64_t> memory_bytes;               // of the store, as in NodeOptions
-  std::string target;                                 // empty, or not there
+  journal::vault::ReadAhead* read_ahead = nullptr;  // of `read_chunk`; it is told of the files
+  std::optional<uint64_t> memory_bytes;             // of the store, as in NodeOptions
+  // An empty or new directory. Without one the export is a trial, which only reads.
+  std::string target;
+  std::string only;  // if set, the one path of the shared tree that is written, with its parents
+  // If set, the export is resumable, and goes on in a target whose ExportMark has this text.
+  std::string mark;
+  bool measures = false;  // with `read_ahead`: it first walks the tree, for `whole_bytes`
   std::function<bool(const ExportCounts&)> progress;  // returns false to cancel
   std::function<void(const ExportProblem&)> report;
 };

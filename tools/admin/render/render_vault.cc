@@ -7,6 +7,7 @@
 #include "tools/admin/render/render_jobs.h"
 #include "tools/common/cli/printable.h"
 #include "tools/common/cli/size.h"
+#include "tools/common/cli/terminal.h"
 
 namespace kvfs::tools {
 namespace {
@@ -45,6 +46,9 @@ bool HasLostLately(const admin::VaultStatus& vault) {
 std::string VaultSummary(const admin::VaultStatus& vault, bool is_paused) {
   std::string text = HoldingsText(vault) + "; " + FormatSize(vault.stored_bytes()) + "; " +
                      VisitText(vault.last_visit_millis());
+  if (vault.reach_millis() != 0 && vault.keep_millis() != 0) {
+    text += "; states since " + LocalTimeText(vault.reach_millis());
+  }
   if (HasLostLately(vault)) {
     text += "; " + Plural(vault.lost_files(), "of its files was", "of its files were") +
             " altered or gone, the last on " + LocalTimeText(vault.lost_millis());
@@ -73,6 +77,12 @@ std::string VaultsText(const admin::JournalStatus& journal) {
   return text;
 }
 
+std::string TransferText(uint64_t done, uint64_t whole, uint64_t moved, double seconds) {
+  const bool is_known = done < whole;  // the whole is an estimate
+  return FormatSize(done) + (is_known ? " of about " + FormatSize(whole) : "") + ", " +
+         ProgressText(moved, is_known ? whole - done + moved : 0, moved, seconds);
+}
+
 nlohmann::json VaultsJson(const admin::JournalStatus& journal) {
   nlohmann::json vaults = nlohmann::json::array();
   for (const admin::VaultStatus& vault : journal.vaults()) {
@@ -91,6 +101,8 @@ nlohmann::json VaultsJson(const admin::JournalStatus& journal) {
                       {"incomplete_files", vault.incomplete_files()},
                       {"stored_bytes", vault.stored_bytes()},
                       {"retired_bytes", vault.retired_bytes()},
+                      {"keep_seconds", vault.keep_millis() / 1000},
+                      {"reach_millis", vault.reach_millis()},
                       {"lost_files", vault.lost_files()},
                       {"last_visit_millis", vault.last_visit_millis()},
                       {"machines", machines}});

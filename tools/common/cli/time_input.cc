@@ -214,6 +214,8 @@ Result<int64_t> ParsePeriod(std::string_view text) {
   return SpanMicros(text, *span);
 }
 
+int64_t UtcOffsetNow() { return LocalFields(std::time(nullptr)).tm_gmtoff * kSecondMicros; }
+
 std::string FormatLocalTime(int64_t time) {
   const std::tm fields = LocalFields(time / kSecondMicros);
   const bool is_ambiguous = MomentsShowing(time / kSecondMicros + fields.tm_gmtoff).size() > 1;

@@ -15,6 +15,9 @@ Result<int64_t> ParsePastTime(std::string_view text, int64_t now);
 // Parses "30d", "2 weeks" or "1h 30min". "off" and "0" give 0.
 Result<int64_t> ParsePeriod(std::string_view text);
 
+// Returns how far the local time is ahead of UTC.
+int64_t UtcOffsetNow();
+
 // "2026-03-01 14:00:05", in local time, with its zone only where it would be ambiguous.
 std::string FormatLocalTime(int64_t time);
 // As strftime(3) does.

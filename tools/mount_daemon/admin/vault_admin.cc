@@ -28,7 +28,8 @@ Task<ops::AdminResponse> VaultAdmin::Handle(ops::AdminRequest request) {
   Status status;
   bool has_left_unannounced = false;
   if (asked.action() == admin::VaultRequest::ADD) {
-    status = co_await vaults->Add(asked.place(), asked.phrase_secret());
+    const auto keep = asked.has_keep_millis() ? std::optional(asked.keep_millis()) : std::nullopt;
+    status = co_await vaults->Add(asked.place(), asked.phrase_secret(), keep);
   } else if (asked.action() == admin::VaultRequest::REMOVE) {
     const Result<bool> is_announced = co_await vaults->Remove(asked.place());
     status = is_announced.status();

@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <filesystem>
 #include "kvcore/base/plural.h"
+#include "tools/admin/commands/files/vault_visit.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/long_request.h"
 #include "tools/admin/connect/writable.h"
@@ -122,6 +123,9 @@ Status ListOrPurge(const HistoryFlags& flags, const MountedPath& place) {
   request.mutable_history()->set_lists_created(!flags.json);  // scripts expect versions only
   request.mutable_history()->set_omits_versions(flags.only_groups);
   KVFS_ASSIGN_OR_RETURN(auto answer, HistoryOf(Ask(place.data_directory, request), place));
+  if (flags.purge) {
+    MentionKeptStates(place.data_directory);
+  }
   if (flags.purge && flags.json) {
     PrintJson({{"purged", answer.count()}});
   } else if (flags.purge) {

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "kvcore/base/plural.h"
+#include "tools/admin/commands/files/vault_visit.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/render/print.h"
@@ -132,6 +133,9 @@ Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes) {
                {"kept_files", move.kept_files()}});
   } else {
     PrintLocalMove(place.path, move, takes, flags.dry_run);
+  }
+  if (takes && move.is_needed()) {
+    MentionKeptStates(place.data_directory);
   }
   return kExitOk;
 }

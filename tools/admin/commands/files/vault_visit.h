@@ -22,4 +22,7 @@ Result<VaultVisits> VisitVaults(const std::string& data_directory, double timeou
                                 admin::VaultRequest::Action action = admin::VaultRequest::VISIT,
                                 const std::string& place = "");
 
+// For commands after which the user may think that content is gone everywhere.
+void MentionKeptStates(const std::string& data_directory);
+
 }  // namespace kvfs::tools
