@@ -28,6 +28,9 @@ The same command continues a recovery that was interrupted.
 
 Exit codes: 0 success, 1 failure, 2 some files or changes are missing.)";
 
+// As from a variable that is not set. It must not stand for the latest state, or for all files.
+std::string RefuseEmpty(const std::string& value) { return value.empty() ? "it is empty" : ""; }
+
 }  // namespace
 
 void AddVaultCommands(CLI::App* app, VaultFlags* flags, RecoverFlags* recover,
@@ -65,9 +68,11 @@ void AddVaultCommands(CLI::App* app, VaultFlags* flags, RecoverFlags* recover,
   back->add_flag("--list", recover->lists, "Only list the last state of each day");
   back->add_option("--at", recover->at, "Recover the last state up to this time")
       ->type_name("TIME")
+      ->check(RefuseEmpty)
       ->excludes("--list");
   back->add_option("--only", recover->only, "Recover only this file or directory of the folder")
       ->type_name("PATH")
+      ->check(RefuseEmpty)
       ->excludes("--list");
   back->add_option("--distrust", recover->distrusted,
                    "Of two machines that have removed each other, the one to ignore")

@@ -144,7 +144,7 @@ class Adopted(Folders):
         self.assertFalse(holds(self.base / "m2/.My files.kvfs-data", secret))
 
     def test_list_that_cannot_be_obeyed_changes_nothing(self):
-        for name, script, reason in ((".stignore", "echo a | iconv -t UTF-16", "line 1.*UTF-8"),
+        for name, script, reason in ((".stignore", "echo a | iconv -t UTF-16", "UTF-16.*UTF-8"),
                                      (".stignore", "echo; echo '#include absent'", "line 2.*absent"),
                                      (".stignore", "seq 20000", "64 KiB"),
                                      (".kvfsignore", "echo '(?i)a'", "line 1.*Syncthing")):

@@ -339,8 +339,8 @@ class Guards(unittest.TestCase):
         (folder / "swapped").symlink_to(machines.path(1))
         self.addCleanup((folder / "swapped").unlink)
         for path, code in ((folder, 0), (folder / "swapped", 1)):
-            done = machines.run(2, "env", f"KVFS_ONLY_STORE={machines.data(2)}", "kvfs", "history", f"{path}/",
-                                code=code)
+            done = machines.run(2, "env", f"KVFS_ONLY_STORE={machines.data(2)}", "kvfs", "history",
+                                f"{path}/", code=code)
         self.assertIn("another folder", done.stderr)
 
     def test_download_is_not_held_in_memory(self):

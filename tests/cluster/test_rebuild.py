@@ -324,13 +324,22 @@ class Rebuild(unittest.TestCase):
         self.assertEqual([path.read_bytes() for path in self.machines.path(2).rglob("*new")], [expected])
         self.assertEqual(self.on(2, "cat .env; echo more > d/.env2; kvfs status . > /dev/null"), "top\n")
 
-    def test_local_store_that_does_not_open_stays_as_it_is(self):
+    def test_local_store_without_its_manifest_is_rescued(self):
         self.start(2)
         self.on(2, "echo secret > d/.env")
         self.kvfs("umount")
         (self.data / "local" / "CURRENT").write_text("garbage")
+        self.kvfs("rebuild", "--local", "--data", self.data)
+        self.assertEqual(self.on(2, "cat d/.env"), "secret\n")
+
+    def test_local_store_that_does_not_open_stays_as_it_is(self):
+        self.start(2)
+        self.on(2, "echo secret > d/.env")
+        self.kvfs("umount")
+        format_file = self.data / "local" / "FORMAT"
+        format_file.write_text(format_file.read_text().strip() + "9\n")
         before = sorted(self.data.rglob("*"))
-        self.assertIn("Move that directory away",
+        self.assertIn("this version of kvfs reads format",
                       self.kvfs("rebuild", "--local", "--data", self.data, code=1))
         self.assertEqual(sorted(self.data.rglob("*")), before)
         (self.data / "local").rename(self.data.parent / "aside")

@@ -318,6 +318,7 @@ class States(VaultCase):
 
         nowhere = self.m.base / "nowhere"
         self.assertIn("has no letters", self.recover("--only", "letters", nowhere, code=1))
+        self.assertIn("empty", self.recover("--at", "", nowhere, code=1))
         self.assertIn("--list", self.recover("--at", "2 days ago", nowhere, code=1))
         self.assertFalse(nowhere.exists())
 
@@ -374,6 +375,23 @@ class States(VaultCase):
         self.m.path(1, "old").unlink()
         self.kvfs(1, "vault", "check", "--tidy")
         self.assert_recovers()
+
+    def test_tidying_compacts_a_full_vault_whose_packs_are_half_deleted(self):
+        harness.run(["mount", "-t", "tmpfs", "-o", "size=24M", "tmpfs", self.disk])
+        self.m.shell(1, "", "for n in $(seq 84); do head -c 256K /dev/urandom > $n; done")
+        self.add()
+        self.m.shell(1, "", "rm $(seq 1 2 84); head -c 8M /dev/urandom > new")
+        self.kvfs(1, "vault", "check", "--tidy")
+        self.assert_recovers()
+
+    def test_tidying_gives_up_nothing_for_a_folder_that_cannot_fit(self):
+        harness.run(["mount", "-t", "tmpfs", "-o", "size=4M", "tmpfs", self.disk])
+        self.m.shell(1, "", "head -c 1M /dev/urandom > thesis")
+        self.add()
+        self.m.shell(1, "", "kvfs pause; rm thesis; head -c 6M /dev/urandom > film; kvfs resume")
+        self.assertIn("too large", self.kvfs(1, "vault", "check", "--tidy", code=2))
+        self.recover(self.m.base / "back")
+        self.assertEqual(os.listdir(self.m.base / "back"), ["thesis"])
 
 
 class Damage(VaultCase):
@@ -441,7 +459,7 @@ class Places(VaultCase):
         self.start_ssh("ChannelTimeout session:*=1s\nUnusedConnectionTimeout 1s\n")
         self.add()
         search = ["pgrep", "-f", f"{self.m.base}/ssh/ssh_config"]
-        wait_for("the end of the session", lambda: subprocess.run(search, capture_output=True).returncode == 1)
+        wait_for("the session's end", lambda: subprocess.run(search, capture_output=True).returncode == 1)
         self.m.shell(1, "", "echo later > later")
         self.kvfs(1, "sync")
 

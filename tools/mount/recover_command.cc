@@ -252,7 +252,11 @@ Result<Exported> ExportRecovered(Recovery* recovery, ExportRequest request) {
     }
     line.Clear();
     ++problems;
-    PrintError(kRecoverProgram, is_trial ? problem.path + " cannot be recovered" : problem.message);
+    PrintError(
+        kRecoverProgram,
+        is_trial || problem.kind == "damaged"
+            ? problem.path + " cannot be recovered: its content in the vault is damaged or gone"
+            : problem.message);
   };
   const Result<ExportCounts> counts = Export(request);
   BlockingWait(recovery->chunks()->Cancel());
@@ -294,11 +298,12 @@ Result<int> RecoverState(Recovery* recovery, ScratchStore* scratch, const Chosen
     PrintLine("recovered " + Plural(exported.counts.entries, "entry", "entries") + ", " +
               FormatSize(exported.counts.bytes) + ", to " + target);
   }
-  if (!flags.is_trial && flags.only.empty() && flags.at.empty()) {
+  const bool is_whole = exported.problems + chosen.state.unusable_batches == 0;
+  if (is_whole && !flags.is_trial && flags.only.empty() && flags.at.empty()) {
     PrintLine("They are plain files. To go on with kvfs, run `kvfs adopt " + ShellWord(target) +
               "`, and add a new vault.");
   }
-  return exported.problems + chosen.state.unusable_batches == 0 ? kExitOk : kExitProblems;
+  return is_whole ? kExitOk : kExitProblems;
 }
 
 }  // namespace

@@ -293,7 +293,9 @@ Result<int> CheckVaults(const VaultFlags& flags) {
       !std::ranges::equal(folder.journal.vaults(), visits.journal.vaults(), {},
                           &admin::VaultStatus::lost_files, &admin::VaultStatus::lost_files);
   if (has_found_damage && visits.are_complete) {
-    PrintLine("What was altered or gone has been uploaded again.");
+    PrintLine(
+        "What was altered or gone has been uploaded again, as far as the folder still has it. "
+        "An earlier state may lack the rest.");
   }
   return visits.are_complete && !has_found_damage ? kExitOk : kExitProblems;
 }

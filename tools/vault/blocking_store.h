@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -35,6 +36,7 @@ class BlockingStore {
   virtual Status MakeDirectory(const std::string& directory) = 0;
   virtual Status Delete(const std::string& path) = 0;
 
+  virtual std::optional<uint64_t> FreeBytes(const std::string& directory) = 0;
   virtual void SetBypassesCache(bool /*bypasses*/) {}
   // Gives up its connection, if it has one, until the next call.
   virtual void Rest() {}

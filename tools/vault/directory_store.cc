@@ -2,6 +2,7 @@
 // mounts of cloud storage will do.
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -110,6 +111,12 @@ class DirectoryStore final : public BlockingStore {
   Status Delete(const std::string& path) override {
     return unlink(path.c_str()) == 0 || errno == ENOENT ? Status::Ok()
                                                         : DiskError(errno, "delete", path);
+  }
+
+  std::optional<uint64_t> FreeBytes(const std::string& directory) override {
+    struct statvfs disk{};
+    const bool tells = statvfs(directory.c_str(), &disk) == 0 && disk.f_blocks > 0;
+    return tells ? std::optional(uint64_t{disk.f_bavail} * disk.f_frsize) : std::nullopt;
   }
 
   void SetBypassesCache(bool bypasses) override { bypasses_cache_ = bypasses; }

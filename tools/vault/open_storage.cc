@@ -212,6 +212,12 @@ class ThreadedStorage final : public journal::vault::Storage {
     return Perform<Status>(
         [path = PathTo(file)](BlockingStore* store) { return store->Delete(path); });
   }
+  Task<std::optional<uint64_t>> FreeBytes() override {
+    using Answer = Result<std::optional<uint64_t>>;
+    const Answer answer = co_await Perform<Answer>(
+        [top = top_](BlockingStore* store) { return Answer(store->FreeBytes(top)); });
+    co_return answer.ok() ? *answer : std::nullopt;  // the next call meets the error
+  }
 
   uint64_t transferred_bytes() const override { return worker_->transferred_bytes(); }
   void SetSuspended(bool is_suspended) override { worker_->SetSuspended(is_suspended); }

@@ -54,6 +54,7 @@ bool GetBody(ByteView in, Reply* reply) {
   constexpr size_t kMaxHandleBytes = 256;  // as the protocol says
   switch (reply->type) {
     case Type::kVersion:
+    case Type::kExtendedReply:
       reply->text = in;
       return true;
     case Type::kStatus:  // old servers send no message

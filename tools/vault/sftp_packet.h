@@ -28,6 +28,7 @@ enum class Type : uint8_t {
   kName = 104,
   kAttributes = 105,
   kExtended = 200,
+  kExtendedReply = 201,
 };
 
 inline constexpr uint32_t kOk = 0;

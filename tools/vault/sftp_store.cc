@@ -1,6 +1,7 @@
 // The BlockingStore of an SSH account. It connects when it is needed, and keeps enough requests
 // open that the round trip does not limit a transfer.
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <filesystem>
 #include <map>
@@ -9,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "kvcore/base/coding.h"
 #include "tools/vault/blocking_store.h"
 #include "tools/vault/sftp_session.h"
 
@@ -95,6 +97,22 @@ class SftpStore final : public BlockingStore {
           .status();
     });
     return deleted.code() == Code::kNotFound ? Status::Ok() : deleted;
+  }
+
+  std::optional<uint64_t> FreeBytes(const std::string& directory) override {
+    const Result<Reply> reply = InSession([&] {
+      return session_->Await(
+          session_->Send(Type::kExtended, String("statvfs@openssh.com") + String(directory)));
+    });
+    if (!reply.ok() || reply->type != Type::kExtendedReply) {
+      return std::nullopt;
+    }
+    std::array<uint64_t, 5> fields{};  // the first ones of struct statvfs
+    ByteView rest = reply->text;
+    const bool is_whole = std::ranges::all_of(
+        fields, [&rest](uint64_t& field) { return GetBigEndian64(&rest, &field); });
+    const auto [block_bytes, fragment_bytes, blocks, free_blocks, available_blocks] = fields;
+    return is_whole && blocks > 0 ? std::optional(available_blocks * fragment_bytes) : std::nullopt;
   }
 
   void Rest() override { session_.reset(); }

@@ -105,6 +105,14 @@ void Extend(const Files& files, const std::vector<std::string>& batches,
 
 }  // namespace
 
+uint64_t StoredBytes(const Files& files) {
+  uint64_t bytes = 0;
+  for (const pb::KnownFile& file : files | std::views::values) {
+    bytes += file.size();
+  }
+  return bytes;
+}
+
 Frontier RecordsOf(const pb::Batch& batch) { return Lowered(batch, {}); }
 Frontier BaseOf(const pb::Batch& batch) { return Lowered(batch, batch.base()); }
 Frontier FloorOf(const pb::Batch& batch) { return Lowered(batch, batch.floor()); }

@@ -23,6 +23,7 @@ inline bool IsReliable(const pb::KnownFile& file) {
   return IsReadable(file) && !file.is_retired() && !file.is_damaged();
 }
 inline bool IsCheckpoint(const pb::Batch& batch) { return !batch.pages().empty(); }
+uint64_t StoredBytes(const Files& files);
 
 Frontier RecordsOf(const pb::Batch& batch);
 Frontier BaseOf(const pb::Batch& batch);

@@ -13,6 +13,8 @@ namespace kvfs::journal::vault {
 inline constexpr char kReservePath[] = "reserve";
 // What it has beyond the size of the tree, for reports and for live chunks of retired files.
 inline constexpr uint64_t kReserveSlackBytes = 32U << 10;
+// A full vault compacts pack by pack, so a small place gets small packs: it has room for so many.
+inline constexpr uint64_t kLeastPacks = 16;
 
 // Writes the reserve if it is missing, or if it is too small for the tree and `may_grow`. A full
 // vault keeps the part that fits.

@@ -28,6 +28,7 @@ class SalvagingStorage final : public Storage {
     return base_->MakeDirectory(std::move(directory));
   }
   Task<Status> Delete(std::string path) override { return base_->Delete(std::move(path)); }
+  Task<std::optional<uint64_t>> FreeBytes() override { return base_->FreeBytes(); }
   uint64_t transferred_bytes() const override { return base_->transferred_bytes(); }
   void SetSuspended(bool is_suspended) override { base_->SetSuspended(is_suspended); }
   void SetBypassesCache(bool bypasses) override { base_->SetBypassesCache(bypasses); }

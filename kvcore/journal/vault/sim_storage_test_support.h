@@ -112,6 +112,12 @@ class SimStorage final : public Storage {
     co_return co_await Reach();
   }
 
+  Task<std::optional<uint64_t>> FreeBytes() override {
+    if (place_->capacity == UINT64_MAX) {
+      co_return std::nullopt;
+    }
+    co_return place_->capacity - std::min(place_->capacity, place_->size());
+  }
   uint64_t transferred_bytes() const override { return place_->written_bytes; }
   void SetSuspended(bool is_suspended) override { is_suspended_ = is_suspended; }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -43,6 +44,9 @@ class Storage {
   // These two succeed if there is nothing to do. "" is the top, whose parent must exist.
   virtual Task<Status> MakeDirectory(std::string directory) = 0;
   virtual Task<Status> Delete(std::string path) = 0;
+
+  // Returns nullopt if the place does not tell. A quota may allow less.
+  virtual Task<std::optional<uint64_t>> FreeBytes() = 0;
 
   // Counts the bytes that were read and written, for a line of progress.
   virtual uint64_t transferred_bytes() const = 0;

@@ -7,6 +7,7 @@
 #include "kvcore/journal/vault/reserve.h"
 #include "kvcore/journal/vault/tree_walk.h"
 #include "kvcore/journal/vault/uploader.h"
+#include "kvcore/model/wire_compression.h"
 
 namespace kvfs::journal::vault {
 namespace {
@@ -43,9 +44,9 @@ bool HasRetiredFiles(const pb::Batch& checkpoint, const Files& files) {
                              [&files](const std::string& path) { return files.contains(path); });
 }
 
-// Returns those of the files whose live chunks fit in the reserve.
+// Returns those of the files with the fewest live chunks, as far as these fit in the budget.
 std::vector<std::string> NearlyDead(std::vector<std::string> paths,
-                                    const std::map<std::string, uint64_t>& live) {
+                                    const std::map<std::string, uint64_t>& live, uint64_t budget) {
   const auto live_bytes = [&](const std::string& path) -> uint64_t {
     return live.contains(path) ? live.at(path) : 0;
   };
@@ -54,7 +55,7 @@ std::vector<std::string> NearlyDead(std::vector<std::string> paths,
   uint64_t copied = 0;
   for (const std::string& path : paths) {
     copied += live_bytes(path);
-    if (copied <= kReserveSlackBytes / 4) {
+    if (copied <= budget) {
       chosen.push_back(path);
     }
   }
@@ -78,7 +79,8 @@ bool Tidier::IsFreeing(const Contents& contents) const {
 }
 
 // The result only guides the choice: the upload that follows walks the tree again.
-Task<Result<Tidier::LiveBytes>> Tidier::CountLiveBytes() {
+Task<Result<Tidier::LiveBytes>> Tidier::CountLiveBytes(Lacking* lacking) {
+  constexpr size_t kSampledChunks = 256;
   Journal* const journal = host_->shared.journal;
   LiveBytes live;
   std::map<std::string, std::vector<bool>> counted;  // files may share a chunk
@@ -90,11 +92,19 @@ Task<Result<Tidier::LiveBytes>> Tidier::CountLiveBytes() {
       flags.resize(std::max<size_t>(flags.size(), first.ordinal() + 1));
       live[first.file()] += flags[first.ordinal()] ? 0 : first.size();
       flags[first.ordinal()] = true;
+    } else if (lacking->sample.insert(chunk.id).second) {
+      ++lacking->count;
+      if (lacking->sample.size() > kSampledChunks) {
+        lacking->sample.erase(std::prev(lacking->sample.end()));
+      }
     }
     if (chunk.ref.level == 0) {
       co_return Bytes();
     }
-    const Result<Bytes> node = journal->store()->Get(replication::ChunkDataKey(chunk.id));
+    Result<Bytes> node = journal->store()->Get(replication::ChunkDataKey(chunk.id));
+    if (!node.ok()) {  // or all that has yet to arrive here would count as dead
+      node = co_await archive_->reader.ReadChunk(Bytes(AsBytes(chunk.id)));
+    }
     co_return node.ok() ? *node : Bytes();
   };
   const VisitFile visit = [&](client::ChunkRef file) -> Task<Status> {
@@ -111,8 +121,38 @@ Task<Result<Tidier::LiveBytes>> Tidier::CountLiveBytes() {
   co_return live;
 }
 
+Task<Result<Tidier::Need>> Tidier::MeasureNeed() {
+  Lacking lacking;
+  KVFS_CO_ASSIGN_OR_RETURN(const LiveBytes live, co_await CountLiveBytes(&lacking));
+  Need need;
+  for (const uint64_t bytes : live | std::views::values) {
+    need.live_bytes += bytes;
+  }
+  for (const replication::ChunkId& id : lacking.sample) {
+    const Result<Bytes> data = host_->shared.journal->store()->Get(replication::ChunkDataKey(id));
+    if (data.ok()) {  // else it cannot be uploaded either
+      const Bytes frame = replication::Compress(*data, {}, replication::Effort::kLow);
+      need.lacking_bytes +=
+          std::min(frame.size(), data->size()) * lacking.count / lacking.sample.size();
+    }
+  }
+  co_return need;
+}
+
+uint64_t Tidier::CopyBudget(Urge urge, uint64_t tree_bytes) const {
+  constexpr uint64_t kLeastBytes = kReserveSlackBytes / 4;
+  if (urge == Urge::kSparing || urge == Urge::kFull) {
+    return kLeastBytes;
+  }
+  if (urge == Urge::kCompacting) {
+    const uint64_t room = free_bytes_.value_or(0) / 16 * 15;  // the rest is for the packs' tails
+    return std::max(kLeastBytes, room - std::min(room, tree_bytes + kReserveSlackBytes));
+  }
+  return free_bytes_.has_value() ? std::max(kLeastBytes, *free_bytes_ / 2) : UINT64_MAX;
+}
+
 Result<std::vector<std::string>> Tidier::ChooseRetired(const Contents& contents,
-                                                       const LiveBytes& live) const {
+                                                       const LiveBytes& live, Urge urge) const {
   const Files& files = archive_->catalog.files();
   const Frontier applied = host_->shared.journal->extent().applied;
   KVFS_ASSIGN_OR_RETURN(const std::set<env::NodeId> users, archive_->keyring.Users());
@@ -125,7 +165,8 @@ Result<std::vector<std::string>> Tidier::ChooseRetired(const Contents& contents,
     }
     // The copy of a live chunk takes space beside the original until that goes. So a file from the
     // period of the kept states is retired only if little of it lives.
-    const bool is_spared = file.millis() > retention_.horizon_millis && file.millis() < today;
+    const bool is_spared = urge != Urge::kCompacting && file.millis() > retention_.horizon_millis &&
+                           file.millis() < today;
     const uint64_t live_bytes = live.contains(path) ? live.at(path) : 0;
     const bool is_sparse = live_bytes < file.size() / 4 * (is_spared ? 1 : 3);
     if (file.has_batch()) {
@@ -150,7 +191,8 @@ Result<std::vector<std::string>> Tidier::ChooseRetired(const Contents& contents,
 Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, const Contents* held, Urge urge,
                                           pb::Upkeep* upkeep) {
   planned_.clear();
-  const bool is_eager = urge != Urge::kUsual;
+  has_planned_copies_ = false;
+  const bool is_eager = urge != Urge::kUsual && urge != Urge::kSparing;
   const Files& files = archive_->catalog.files();
   const Journal* const journal = host_->shared.journal;
   KVFS_CO_ASSIGN_OR_RETURN(const bool has_records, StoresRecordsAfter(*journal, held->records));
@@ -169,12 +211,11 @@ Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, const Conten
   if (!is_needed && !is_long && !is_eager && is_surveyed) {
     co_return false;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(LiveBytes live, co_await CountLiveBytes());
+  Lacking lacking;
+  KVFS_CO_ASSIGN_OR_RETURN(LiveBytes live, co_await CountLiveBytes(&lacking));
   upkeep->set_survey_millis(now);
-  KVFS_CO_ASSIGN_OR_RETURN(auto retired, ChooseRetired(*contents, live));
-  if (urge == Urge::kFull) {
-    retired = NearlyDead(std::move(retired), live);
-  }
+  KVFS_CO_ASSIGN_OR_RETURN(auto retired, ChooseRetired(*contents, live, urge));
+  retired = NearlyDead(std::move(retired), live, CopyBudget(urge, tree_bytes));
   uint64_t all_live = 0;
   for (const uint64_t bytes : live | std::views::values) {
     all_live += bytes;
@@ -188,13 +229,15 @@ Task<Result<bool>> Tidier::PlanCheckpoint(const Contents* contents, const Conten
   // The gain includes the tree that is written anew, twice, and the padding of a few reports.
   const uint64_t least_gain =
       (96U << 10) + (is_eager ? 2 * tree_bytes : 6 * tree_bytes + all_live / 16);
-  const bool is_due_anyway = urge != Urge::kFull && (is_needed || is_long || has_unreliable);
+  const bool is_tight = urge == Urge::kFull || urge == Urge::kCompacting;
+  const bool is_due_anyway = !is_tight && (is_needed || is_long || has_unreliable);
   if (!is_due_anyway && gain < least_gain) {
     co_return false;
   }
   for (const std::string& path : retired) {
     if (!files.at(path).is_retired()) {
       planned_.push_back(path);
+      has_planned_copies_ |= live[path] > 0;
       KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkRetired(path));
     }
   }
@@ -221,7 +264,11 @@ Task<Status> Tidier::RenewReserve(const Contents* contents, bool may_grow) {
   for (const std::string& path : contents->chain) {
     tree_bytes += TreeBytesOf(archive_->catalog.files().at(path).batch());
   }
-  co_return co_await KeepReserve(archive_, tree_bytes, may_grow);
+  // A large vault also keeps room for the live chunks of one pack, so that it can begin to compact.
+  const uint64_t pack_bytes = host_->options.pack_bytes;
+  const bool is_large = StoredBytes(archive_->catalog.files()) >= kLeastPacks * pack_bytes;
+  co_return co_await KeepReserve(archive_, tree_bytes + (is_large ? pack_bytes / 4 * 3 : 0),
+                                 may_grow);
 }
 
 // ---- Deleting ----
@@ -398,15 +445,19 @@ Task<Status> Tidier::Check() {
   archive_->reader.DropWindows();
   std::vector<std::string> paths;
   for (const auto& [path, file] : archive_->catalog.files()) {
-    if (IsReliable(file)) {
+    if (IsReadable(file) && !file.is_damaged()) {  // an earlier state needs a retired one
       paths.push_back(path);
     }
   }
   for (const std::string& path : paths) {
     pb::Trailer trailer;
-    KVFS_CO_ASSIGN_OR_RETURN(const bool has_trailer,
-                             co_await archive_->catalog.ReadTrailer(path, &trailer));
-    if (!has_trailer) {
+    const Result<bool> has_trailer = co_await archive_->catalog.ReadTrailer(path, &trailer);
+    if (has_trailer.status().code() == Code::kNotFound &&
+        archive_->catalog.files().at(path).is_retired()) {
+      continue;  // another machine has just freed it
+    }
+    KVFS_CO_RETURN_IF_ERROR(has_trailer.status());
+    if (!*has_trailer) {
       KVFS_CO_RETURN_IF_ERROR(archive_->catalog.MarkDamaged(path));
     }
     auto items = trailer.chunks();

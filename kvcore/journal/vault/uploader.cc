@@ -47,7 +47,7 @@ Uploader::Uploader(const Host* host, Archive* archive, ChunkUpload* chunks,
       chunks_(chunks),
       contents_(contents),
       plan_(std::move(plan)),
-      writer_(archive, host->shared.self(), host->options.pack_bytes,
+      writer_(archive, host->shared.self(), plan_.pack_bytes,
               /*has_twin=*/plan_.room == Room::kAmple) {
   findings_.defers_new_chunks = plan_.room == Room::kNoNewContent;
 }

@@ -28,6 +28,7 @@ class Uploader {
     Frontier held{};  // the records that it need not write
     pb::Keep keep{};
     Retention retention{};
+    uint64_t pack_bytes = 0;
   };
 
   // `contents` is of the catalog as it is now.

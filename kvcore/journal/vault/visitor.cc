@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "kvcore/journal/vault/download.h"
+#include "kvcore/journal/vault/reserve.h"
 #include "kvcore/journal/vault/root.h"
 
 namespace kvfs::journal::vault {
@@ -196,7 +197,15 @@ Result<bool> Visitor::LeavesUploadToPeer() {
 }
 
 Task<Status> Visitor::Upload(Urge urge, Room room) {
+  constexpr uint64_t kLeastPackBytes = 256U << 10;
   const Files& files = archive_.catalog.files();
+  const std::optional<uint64_t> free_bytes = co_await storage_.FreeBytes();
+  tidier_.SetFreeBytes(free_bytes);
+  uint64_t pack_bytes = host_->options.pack_bytes;
+  if (free_bytes.has_value()) {
+    const uint64_t share = (StoredBytes(files) / kLeastPacks) + (*free_bytes / kLeastPacks);
+    pack_bytes = std::min(pack_bytes, std::max(share, kLeastPackBytes));
+  }
   contents_ = Summarize(files);
   const Contents held =
       room == Room::kAmple ? Summarize(files, {.rule = Selection::Rule::kTwice}) : contents_;
@@ -208,8 +217,9 @@ Task<Status> Visitor::Upload(Urge urge, Room room) {
       co_return Status::NoSpace("the reserve is only for uploads that lead to freeing");
     }
   }
-  Uploader uploader(host_, &archive_, &chunks_, &contents_,
-                    {is_checkpoint, room, held.records, upkeep_.keep(), tidier_.retention()});
+  Uploader uploader(
+      host_, &archive_, &chunks_, &contents_,
+      {is_checkpoint, room, held.records, upkeep_.keep(), tidier_.retention(), pack_bytes});
   const Result<uint64_t> incomplete_files = co_await uploader.Run();
   if (incomplete_files.ok()) {
     incomplete_files_ = *incomplete_files;
@@ -220,26 +230,63 @@ Task<Status> Visitor::Upload(Urge urge, Room room) {
   co_return incomplete_files.status();
 }
 
-Task<Visitor::Written> Visitor::UploadAsFits(bool is_eager) {
-  const Status usual = co_await Upload(is_eager ? Urge::kEager : Urge::kUsual, Room::kAmple);
-  if (usual.code() != Code::kNoSpace) {
-    co_return Written{.status = usual, .has_uploaded = usual.ok()};
+Task<Visitor::Written> Visitor::UploadAll(Urge urge) {
+  Status ample = co_await Upload(urge, Room::kAmple);
+  if (ample.code() == Code::kNoSpace && tidier_.has_planned_copies()) {
+    ample = co_await Upload(Urge::kSparing, Room::kAmple);
   }
-  Status tight = co_await Upload(Urge::kFull, Room::kReserve);
-  if (tight.code() != Code::kNoSpace) {
-    co_return Written{.status = tight, .has_uploaded = tight.ok(), .is_full = true};
+  if (ample.code() != Code::kNoSpace) {
+    co_return Written{.status = ample, .has_uploaded = ample.ok()};
+  }
+  const Status tight = co_await Upload(Urge::kFull, Room::kReserve);
+  co_return Written{.status = tight.code() == Code::kNoSpace ? ample : tight,
+                    .has_uploaded = tight.ok(),
+                    .is_full = true};
+}
+
+Task<Visitor::Written> Visitor::UploadAsFits(bool is_eager, Status fullness) {
+  Written written{.status = fullness, .is_full = true};
+  bool tries_all = fullness.ok();
+  if (!tries_all) {  // a part of the new content would only take the room that compacting needs
+    const Result<Tidier::Need> need = co_await tidier_.MeasureNeed();
+    const std::optional<uint64_t> free_bytes = co_await storage_.FreeBytes();
+    tries_all = !is_eager || !need.ok() || need->lacking_bytes <= free_bytes.value_or(UINT64_MAX);
+  }
+  if (tries_all) {
+    const Urge first_urge = is_eager ? Urge::kEager : Urge::kUsual;
+    written = co_await UploadAll(fullness.ok() ? first_urge : Urge::kSparing);
+  }
+  if (written.status.code() != Code::kNoSpace) {
+    co_return written;
+  }
+  const Result<Tidier::Need> need = co_await tidier_.MeasureNeed();
+  if (!need.ok()) {
+    co_return Written{.status = need.status()};
+  }
+  const std::optional<uint64_t> free_bytes = co_await storage_.FreeBytes();
+  const uint64_t needed = need->live_bytes + need->lacking_bytes;
+  const uint64_t stored = StoredBytes(archive_.catalog.files());
+  written.can_fit = needed <= stored || needed - stored <= free_bytes.value_or(UINT64_MAX);
+  if (!written.can_fit) {
+    written.status = written.status.Annotate(
+        "the folder is too large for the place, even without earlier states");
   }
   // The new content may fit only once the old has gone. Until then the latest state lacks files,
   // so the user must have asked for it.
-  if (is_eager) {
-    tight = co_await Upload(Urge::kFull, Room::kNoNewContent);
+  if (is_eager && written.can_fit) {
+    Status compacted = co_await storage_.Delete(kReservePath);
+    if (compacted.ok()) {
+      compacted = co_await Upload(Urge::kCompacting, Room::kNoNewContent);
+    }
+    written.has_uploaded = compacted.ok();
+    if (!compacted.ok() && compacted.code() != Code::kNoSpace) {
+      written.status = compacted;
+    }
   }
-  const bool has_failed_otherwise = !tight.ok() && tight.code() != Code::kNoSpace;
-  co_return Written{
-      .status = has_failed_otherwise ? tight : usual, .has_uploaded = tight.ok(), .is_full = true};
+  co_return written;
 }
 
-Task<Result<bool>> Visitor::Free(bool is_eager, bool is_full) {
+Task<Result<bool>> Visitor::Free(bool is_eager, bool gives_up_states) {
   const Status deleted = co_await tidier_.DeleteTorn();
   KVFS_CO_RETURN_IF_ERROR(deleted);
   bool has_freed = false;
@@ -248,7 +295,7 @@ Task<Result<bool>> Visitor::Free(bool is_eager, bool is_full) {
     KVFS_CO_ASSIGN_OR_RETURN(has_more, co_await tidier_.DeleteRetired(
                                            &contents_, tidier_.retention(), is_eager, &upkeep_));
   }
-  if (is_full && !has_freed) {
+  if (gives_up_states && !has_freed) {
     const Retention shorter = tidier_.Shortened(contents_, is_eager);
     KVFS_CO_ASSIGN_OR_RETURN(
         has_freed, co_await tidier_.DeleteRetired(&contents_, shorter, is_eager, &upkeep_));
@@ -259,8 +306,10 @@ Task<Result<bool>> Visitor::Free(bool is_eager, bool is_full) {
 
 Task<Status> Visitor::Write(Depth depth) {
   const bool is_eager = depth == Depth::kTidy;
+  Status fullness;
   for (bool is_first = true;; is_first = false) {
-    Written written = co_await UploadAsFits(is_eager);
+    Written written = co_await UploadAsFits(is_eager, fullness);
+    fullness = written.status;
     if (!written.status.ok() && written.status.code() != Code::kNoSpace) {
       co_return written.status;  // a full vault is still tidied
     }
@@ -272,7 +321,8 @@ Task<Status> Visitor::Write(Depth depth) {
     if (depth < Depth::kList) {  // the replacements of retired files must have been seen just now
       co_return written.status;
     }
-    KVFS_CO_ASSIGN_OR_RETURN(const bool has_freed, co_await Free(is_eager, written.is_full));
+    KVFS_CO_ASSIGN_OR_RETURN(const bool has_freed,
+                             co_await Free(is_eager, written.is_full && written.can_fit));
     // A second round also frees what has waited for an earlier checkpoint's files to go.
     if (has_freed && (written.is_full || (is_eager && is_first))) {
       continue;
@@ -373,8 +423,8 @@ Status Visitor::UpdateView() {
   if (earliest != contents_.batches.end()) {
     status.set_reach_millis(files.at(*earliest).millis());
   }
+  status.set_stored_bytes(StoredBytes(files));
   for (const auto& [path, file] : files) {
-    status.set_stored_bytes(status.stored_bytes() + file.size());
     status.set_retired_bytes(status.retired_bytes() + (file.is_retired() ? file.size() : 0));
   }
   for (const env::NodeId node : users) {

@@ -66,6 +66,7 @@ class Visitor {
     Status status;
     bool has_uploaded = false;  // also without the new content, which makes `status` kNoSpace
     bool is_full = false;
+    bool can_fit = true;  // the folder, if the vault gave up all earlier states
   };
 
   Status CheckMachine() const;
@@ -78,10 +79,13 @@ class Visitor {
   Task<Status> Exchange(Depth depth);
   // Uploads and frees, again if freeing has made room for an upload.
   Task<Status> Write(Depth depth);
-  Task<Written> UploadAsFits(bool is_eager);
+  // `fullness` is the error of the visit's previous round, if the vault was full.
+  Task<Written> UploadAsFits(bool is_eager, Status fullness);
+  // Uploads all, or else fails with kNoSpace.
+  Task<Written> UploadAll(Urge urge);
   Task<Status> Upload(Urge urge, Room room);
   // Returns whether it has deleted retired files.
-  Task<Result<bool>> Free(bool is_eager, bool is_full);
+  Task<Result<bool>> Free(bool is_eager, bool gives_up_states);
   void FollowKeep();
   int64_t keep_millis() const;
   Retention RetentionNow() const;

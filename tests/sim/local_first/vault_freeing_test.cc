@@ -177,6 +177,35 @@ TEST_F(Vault, DeletedFileKeepsItsSpaceForThirtyDays) {
   ExpectRecovery();
 }
 
+TEST_F(Vault, CheckReadsWhatOnlyAnEarlierStateNeeds) {
+  Write(kA, "large", RandomBytes(2'000'000));
+  SyncAll();
+  Sleep(kDay);
+  Remove(kA, "large");
+  SyncAll(Depth::kTidy);
+  ASSERT_GT(StatusOf(kA).retired_bytes(), 1'500'000U);
+  std::ranges::max_element(place.files, {}, [](const auto& file) {
+    return file.second.size();
+  })->second[1000] ^= 1;
+  EXPECT_EQ(Sync(kA, Depth::kCheck), "");
+  EXPECT_EQ(StatusOf(kA).lost_files(), 1U);
+}
+
+TEST_F(Vault, MachinesTidyAFullVaultInTurn) {
+  const Bytes content = RandomBytes(2'500'000);
+  Write(kA, "old", RandomBytes(2'500'000));
+  SyncAll();
+  place.capacity = place.size() + 1'000'000;
+  Remove(kB, "old");
+  Write(kB, "new", content);
+  for (const size_t machine : {kB, kA, kC, kB}) {
+    Sync(machine, Depth::kTidy);
+  }
+  SyncAll(Depth::kTidy);
+  EXPECT_TRUE(Shows(kA, "new", content));
+  ExpectRecovery();
+}
+
 class FullVault : public Vault {
  protected:
   // Only the space of a file that was deleted so many days ago can make room for the new one.

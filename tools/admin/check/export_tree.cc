@@ -475,6 +475,7 @@ class Exporter {
     const std::optional<fs::StoredTree::Version> spool = TakeSpoolOf(source, version);
     const fs::StoredTree::Version& content = spool.has_value() ? *spool : version;
     fs::StoredTree& tree = spool.has_value() ? local_->tree : source->tree;
+    const uint64_t bytes_before = counts_.bytes;
     Status written;
     Status may_go_on;
     const fs::Errno read = tree.ReadData(content, [&](uint64_t offset, ByteView bytes) {
@@ -493,7 +494,9 @@ class Exporter {
       ReportUnreadable(Shown(path), read, "it was not exported");
     }
     KVFS_RETURN_IF_ERROR(Tolerate(written, path));
-    return read.ok() && written.ok();
+    const bool is_whole = read.ok() && written.ok();
+    counts_.bytes = is_whole ? counts_.bytes : bytes_before;
+    return is_whole;
   }
 
   // Rescues what no path leads to: the contents of a damaged directory, or of one that another
