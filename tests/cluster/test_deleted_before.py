@@ -151,13 +151,15 @@ class DeletedBefore(test_joining.Household):
         self.join_before_the_deletion_arrives()
         Path(self.path(3, "own")).write_text("the tablet's history keeps this")
         time.sleep(1.5)  # history takes a moment after a pause
+        with_own = f"@{time.time():.3f}"
         os.unlink(self.path(3, "own"))
         self.converge()
         self.assert_reads(3, self.kept)
         eventually(lambda: self.assertEqual(self.stored_on_tablet(), set(self.kept)), 20)
         self.assert_tablet_stores(self.kept)
         self.assertNotIn("secret", self.kvfs(3, "history", self.path(3)).stdout)
-        self.assertIn("keeps this", self.kvfs(3, "history", "--print", self.path(3, "own")).stdout)
+        printed = self.kvfs(3, "history", "--print", "--at", with_own, self.path(3, "own"))
+        self.assertIn("keeps this", printed.stdout)
         self.admin(3, "fsck")
 
     def test_late_deletion_spares_a_file_while_it_is_open(self):
