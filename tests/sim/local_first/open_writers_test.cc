@@ -39,7 +39,7 @@ class OpenWriters : public WithHistory {
     return contents;
   }
   void ExpectEverywhere(const std::multiset<Bytes>& contents) {
-    Sleep(10 * 60 * kSecond);  // a deleted file is forgotten by then
+    Sleep(600 * kSecond);  // a deleted file is forgotten by then
     for (const size_t machine : {kA, kB, kC}) {
       EXPECT_TRUE(ContentsIn(machine) == contents) << "machine " << machine;
     }
@@ -68,7 +68,7 @@ TEST_F(OpenWriters, WriteLongAfterAReplacementIsKeptBesideIt) {
   ASSERT_EQ(Try(kB, &SimFiles::Rename, std::string("d/new"), std::string("d/f")), 0);
   Sleep(kHour);
   Heal();
-  Sleep(10 * 60 * kSecond);
+  Sleep(600 * kSecond);
   ASSERT_TRUE(Put(file, 0, "work") && Close(file));
   ExpectEverywhere({"theirs", Chunks("ab").replace(0, 4, "work")});
 }

@@ -67,7 +67,8 @@ class RescueModel : public Household, public ::testing::WithParamInterface<uint6
     } else {
       // A log is longer than what has been written to it.
       damage.offset = Pick(victim->second.find_last_not_of('\0') + 1);
-      victim->second[*damage.offset] ^= static_cast<char>(1 + Pick(255));
+      char& byte = victim->second[*damage.offset];
+      byte = static_cast<char>(static_cast<uint8_t>(byte) ^ (1 + Pick(255)));
     }
     EXPECT_TRUE(disk().CreateDirectory(to).ok());
     for (const auto& [name, bytes] : files) {
