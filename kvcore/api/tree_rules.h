@@ -122,6 +122,9 @@ class TreeRules {
   virtual Result<Translation> Translate(const std::vector<Txn>& txns, const RecordId& record,
                                         TreeReader* tree) const = 0;
   virtual std::unique_ptr<BurstRule> NewBurstRule() const = 0;
+  // Returns the inodes whose names, content or attributes a commit changes. That leaves out a
+  // directory in which it only changes names.
+  virtual std::vector<uint64_t> InodesChangedBy(const std::vector<Txn>& txns) const = 0;
   // Returns the hold of a file, without its entry.
   virtual Hold HoldOf(const ChunkRef& file) const = 0;
   // Whether the two values of an item differ in more than what reading a file or a sweep changes.

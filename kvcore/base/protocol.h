@@ -8,6 +8,6 @@
 namespace kvfs {
 
 // Raise it in the first change after a release that the released programs would misread.
-inline constexpr uint16_t kProtocolVersion = 3;
+inline constexpr uint16_t kProtocolVersion = 4;
 
 }  // namespace kvfs

@@ -7,6 +7,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "kvcore/base/step.h"
+
 namespace kvfs::env {
 
 class RequestScope {
@@ -28,17 +30,19 @@ class Waiter {
  public:
   Waiter() = default;
   explicit Waiter(std::coroutine_handle<> handle)
-      : handle_(handle), request_(RequestScope::Current()) {}
+      : handle_(handle), request_(RequestScope::Current()), step_(StepScope::Current()) {}
 
   explicit operator bool() const { return static_cast<bool>(handle_); }
   void Resume() const {
     const RequestScope scope(request_);
+    const StepScope step(step_);
     handle_.resume();
   }
 
  private:
   std::coroutine_handle<> handle_;
   uint64_t request_ = 0;
+  Step step_;
 };
 
 }  // namespace kvfs::env

@@ -14,6 +14,12 @@
 
 namespace kvfs::replication {
 
+// A step, with those of its inodes that a batch changes.
+struct StepShare {
+  Step step{};
+  std::vector<uint64_t> inodes{};  // ascending
+};
+
 // What the writes of a batch do not say.
 struct TreeChange {
   std::vector<ChunkDrop> new_chunks{};  // the references to chunks that no file had before
@@ -22,6 +28,9 @@ struct TreeChange {
   bool is_foreign = false;              // also if that node has not named itself
   int64_t age_micros = 0;               // as in Commit
   bool follows_at_once = false;         // the state before it was never shown
+  // An inode was changed by each share that lists it, in their order, and else by `step`.
+  Step step{};
+  std::vector<StepShare> shares{};
   // A large change takes several batches, and the states between them are no trees.
   bool is_unfinished = false;  // another batch follows
   bool continues = false;      // another has come before

@@ -10,6 +10,7 @@
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/hash.h"
 #include "kvcore/base/status.h"
+#include "kvcore/base/step.h"
 #include "kvcore/model/epoch.h"
 #include "kvcore/versioning/version.h"
 
@@ -172,6 +173,7 @@ struct Commit {
   bool needs_majority = false;
   bool awaits_drops = false;  // over several nodes they are else done a moment later
   int64_t age_micros = 0;     // for how long the mount has shown the change from its buffers
+  Step step = StepScope::Current();
 };
 
 // OK: everything happened. kConflict: an assert did not hold, nothing happened; the two numbers

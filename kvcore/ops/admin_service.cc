@@ -44,14 +44,15 @@ void AdminService::RegisterStatus(StatusContributor* contributor) {
 
 void AdminService::RegisterMetrics(MetricSource* source) { metric_sources_.push_back(source); }
 
-Task<Bytes> AdminService::Serve(Bytes request) {
+Task<Bytes> AdminService::Serve(Bytes request, uint32_t pid) {
   AdminRequest parsed;
   AdminResponse response;
   if (request.size() > kMaxAdminRequestBytes || !parsed.ParseFromString(request)) {
     response =
         ErrorResponse(Status::InvalidArgument("the admin request is malformed or too large"));
   } else {
-    response = co_await Dispatch(std::move(parsed));
+    const Step step = step_source_ ? step_source_(parsed, pid) : Step();
+    response = co_await InStep(step, [&] { return Dispatch(std::move(parsed)); });
   }
   if (response.ByteSizeLong() > kMaxAdminResponseBytes) {
     response = ErrorResponse(

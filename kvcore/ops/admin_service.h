@@ -6,10 +6,12 @@
 // the first request and borrowed. Thread-safe after that.
 #pragma once
 
+#include <functional>
 #include <map>
 
 #include "kvcore/base/bytes.h"
 #include "kvcore/base/status.h"
+#include "kvcore/base/step.h"
 #include "kvcore/base/task.h"
 #include "kvcore/env/job_board.h"
 #include "kvcore/ops/metrics.h"
@@ -66,8 +68,12 @@ class AdminService {
   // Whether there is a handler.
   bool Serves(AdminCommand command) const { return handlers_.contains(command); }
 
-  // Any bytes in, always an encoded AdminResponse out.
-  Task<Bytes> Serve(Bytes request);
+  // `source` returns the step to which the changes of a local process's request belong.
+  using StepSource = std::function<Step(const AdminRequest&, uint32_t pid)>;
+  void RegisterSteps(StepSource source) { step_source_ = std::move(source); }
+
+  // Any bytes in, always an encoded AdminResponse out. `pid` is 0 for a request of another machine.
+  Task<Bytes> Serve(Bytes request, uint32_t pid = 0);
   Task<AdminResponse> Dispatch(AdminRequest request);
 
  private:
@@ -77,6 +83,7 @@ class AdminService {
   std::vector<StatusContributor*> contributors_;
   std::vector<MetricSource*> metric_sources_;
   env::JobBoard* jobs_ = nullptr;
+  StepSource step_source_;
 };
 
 }  // namespace kvfs::ops

@@ -223,6 +223,9 @@ Result<TreePlan> Journal::PlanCommit(const replication::Commit& commit, const Au
     return CopyingError();
   }
   record->set_session(author.session);
+  if (parts_.history->is_on()) {
+    SetStep(commit.step, record);
+  }
   // Only this node's mount sees the held files.
   const Status checked = author.session == 0 ? CheckPreconditions(burst_, commit.txns, result)
                                              : CheckPreconditions(tree_, commit.txns, result);
@@ -353,6 +356,7 @@ Status Journal::Store(const pb::Record& record, std::vector<ChunkChange>* chunks
   if (parts_.history->is_on()) {
     NoteAuthor(record, &change);
     AddChunksOf(record, &change);
+    ReadSteps(record, &change);
   }
   if (change.author != 0) {  // by the author's clock, so that history finds the author's pauses
     change.age_micros =

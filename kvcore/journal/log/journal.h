@@ -13,6 +13,7 @@
 #include "kvcore/chunks/replica/chunk_home.h"
 #include "kvcore/env/clock.h"
 #include "kvcore/journal/log/burst.h"
+#include "kvcore/journal/log/burst_steps.h"
 #include "kvcore/journal/log/journal_state.h"
 #include "kvcore/journal/log/late_seal.h"
 #include "kvcore/journal/log/record.h"
@@ -157,9 +158,12 @@ class Journal {
   bool has_tree() const { return state_.has_tree(); }
   // Whether the journal also has all records that the tree holds.
   bool is_tree_current() const { return state_.is_tree_current(); }
-  // These two require the write lock. The copy holds `records`; the journal skips those of `floor`,
-  // and takes the others without applying them again.
-  Status DiscardTree();
+  // These three require the write lock. The copy comes from the node `source`, which is 0 for a
+  // vault. History sees it as one change, unless it replaces a conversion.
+  Status DiscardTree(uint64_t source);
+  Status WriteCopy(std::vector<replication::StoreWrite> writes);
+  // The copy holds `records`; the journal skips those of `floor`, and takes the others without
+  // applying them again.
   Status AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order);
   // Takes the bytes that the tree does not have out of a record that came with a copy. Returns
   // whether it is one whose chunks are left to the content jobs. Call it before storing the record.
@@ -307,6 +311,7 @@ class Journal {
   // Changing its items requires both tree_mutex_ and write_lock_; reading them requires either.
   Burst burst_{&tree_};
   int64_t burst_began_micros_ = 0;  // guarded by write_lock_
+  BurstSteps steps_;                // the same
   std::atomic<bool> has_unsealed_{false};
   mutable std::mutex holds_mutex_;       // guards the next; no other lock is taken under it
   HoldSet holds_;                        // that last; the burst has the files with changes
@@ -316,6 +321,9 @@ class Journal {
   std::atomic<uint64_t> content_job_count_{0};
 
   env::AsyncMutex write_lock_;
+  // The next batch of the copy that is being written, if history follows it. Guarded by
+  // write_lock_.
+  std::optional<replication::TreeChange> copying_;
   Frontier copied_;   // the records that came with a copy of the tree; guarded by write_lock_
   Frontier skipped_;  // the floors that this process has jumped to; guarded by write_lock_
   // By actor: dependencies that its records have named, and that its later ones need not repeat.

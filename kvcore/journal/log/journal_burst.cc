@@ -21,6 +21,11 @@ Result<bool> Journal::JoinsBurst(const replication::Commit& commit, bool is_held
   } else if (made_micros - burst_began_micros_ >= kMaxBurstMicros) {
     return false;
   }
+  // Nor must it span the state to which the undo of a step returns.
+  if (!burst_.empty() && parts_.history->is_on() &&
+      steps_.NeedsSealBefore(commit.step, parts_.rules->InodesChangedBy(commit.txns))) {
+    return false;
+  }
   return is_held ? burst_.AdmitHeld(commit.txns) : burst_.Admit(commit.txns);
 }
 
@@ -57,6 +62,9 @@ Status Journal::AddToBurst(const replication::Commit& commit,
   const replication::ApplyOptions options{.will_sync = commit.sync,
                                           .may_use_reserve = commit.may_use_reserve};
   KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), options).status());
+  if (parts_.history->is_on()) {
+    steps_.Add(commit.step, parts_.rules->InodesChangedBy(commit.txns));
+  }
   const std::unique_lock lock(tree_mutex_);
   result->versions.assign(commit.txns.size(), burst_.Add(std::move(unsealed)));
   has_unsealed_ = true;
@@ -107,6 +115,7 @@ Task<Status> Journal::SealUnheld() {
 Task<Status> Journal::SealBurst() {
   pb::Record record = NewRecord();
   KVFS_CO_ASSIGN_OR_RETURN(Burst::Seal seal, burst_.PlanSeal(&record, HoldsToKeep()));
+  steps_.DescribeSeal(&record);
   const LateSeal late{.planned = burst_.dot(), .record = DotOf(record)};
   const bool is_late = late.planned != late.record;
   if (is_late) {
@@ -115,6 +124,7 @@ Task<Status> Journal::SealBurst() {
   const std::function<void()> clear = [&] { burst_.Clear(seal.held); };
   const Status stored = co_await StoreSeal(&record, &seal.plan, /*puts_again=*/is_late, &clear);
   KVFS_CO_RETURN_IF_ERROR(stored);
+  steps_.Clear([this](uint64_t ino) { return burst_.held().files().Contains(ino); });
   if (is_late) {
     const std::lock_guard lock(mutex_);
     late_seals_.push_back(late);

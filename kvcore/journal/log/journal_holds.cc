@@ -107,6 +107,7 @@ std::optional<uint64_t> Journal::FirstToRelease() const {
 Task<Status> Journal::ReleaseNext(uint64_t ino) {
   pb::Record record = NewRecord();
   KVFS_CO_ASSIGN_OR_RETURN(HeldFiles::Release release, burst_.held().PlanRelease(ino, &record));
+  steps_.DescribeRelease(ino, &record);
   const uint64_t chunk_bytes = BytesOfNewChunks(record.puts());
   const std::function<void()> finish = [&] { burst_.mutable_held()->Finish(release); };
   const Status stored = co_await StoreSeal(&record, &release.plan, /*puts_again=*/true, &finish);

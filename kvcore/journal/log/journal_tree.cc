@@ -74,8 +74,16 @@ Task<Status> Journal::FinishLocked() {
 
 // ---- Copies ----
 
-Status Journal::DiscardTree() {
+Status Journal::DiscardTree(uint64_t source) {
   assert(!has_unsealed_ && "its commits need the tree");
+  copying_.reset();
+  if (parts_.history->is_on() && is_derived()) {
+    // What an interrupted copy or record has left is no tree, and so gets no moment.
+    copying_ = {.author = source,
+                .is_foreign = true,
+                .is_unfinished = true,
+                .continues = !has_tree() || is_unfinished()};
+  }
   if (has_tree()) {
     KVFS_RETURN_IF_ERROR(KeepSalvage());
   }
@@ -85,7 +93,17 @@ Status Journal::DiscardTree() {
                 replication::WriteOf(TablePrefix(Table::kUnfinished), std::nullopt)};
   KVFS_RETURN_IF_ERROR(store_->Apply(std::move(writes), {}).status());
   state_.DiscardTree();
-  return parts_.history->Reset();
+  return copying_.has_value() ? WriteCopy({}) : parts_.history->Reset();
+}
+
+Status Journal::WriteCopy(Writes writes) {
+  assert(!has_tree());
+  if (!copying_.has_value()) {
+    return store_->Apply(std::move(writes), {}).status();
+  }
+  KVFS_RETURN_IF_ERROR(parts_.history->Apply(std::move(writes), {}, *copying_).status());
+  copying_->continues = true;
+  return Status::Ok();
 }
 
 Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64_t order) {
@@ -101,7 +119,7 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
     }
     KVFS_ASSIGN_OR_RETURN(TreePlan plan, tree_.PlanRecord(*record));
     while (true) {
-      KVFS_RETURN_IF_ERROR(store_->Apply(std::move(plan.writes), {}).status());
+      KVFS_RETURN_IF_ERROR(WriteCopy(std::move(plan.writes)));
       const bool has_more = std::exchange(plan.is_unfinished, false);  // nobody reads the tree yet
       NotePlan(plan);
       if (!has_more) {
@@ -112,8 +130,13 @@ Status Journal::AdoptTree(const Frontier& records, const Frontier& floor, uint64
     }
   }
   KVFS_RETURN_IF_ERROR(LoadStrongKeys());
-  // No moment has rows for the copied items, and missing rows look like files that did not exist.
-  KVFS_RETURN_IF_ERROR(parts_.history->Reset());
+  if (copying_.has_value()) {
+    copying_->is_unfinished = false;
+    KVFS_RETURN_IF_ERROR(WriteCopy({}));
+  } else {
+    // No moment has rows for the copied items, and missing rows look like files that did not exist.
+    KVFS_RETURN_IF_ERROR(parts_.history->Reset());
+  }
   const std::optional<Bytes> held =
       records.empty() ? std::nullopt : std::optional(replication::EncodeCounts(records.ToCounts()));
   KVFS_RETURN_IF_ERROR(

@@ -1,5 +1,6 @@
 #include "kvcore/journal/sync/tree_copier.h"
 
+#include <algorithm>
 #include <cassert>
 
 #include "kvcore/journal/log/keys.h"
@@ -123,22 +124,26 @@ Task<Result<pb::TreePage>> TreeCopier::AskFor(env::NodeId peer, pb::TreeRequest 
   co_return ParseMessage<pb::TreePage>(replication::Decompress(*answer, 2 * kMaxRecordBytes));
 }
 
-Task<Status> TreeCopier::EraseTree() {
+// The copy is written over the old tree, so that history saves only the items that differ.
+Task<Status> TreeCopier::EraseMissing(replication::StoreIterator* old, const pb::TreePage* page) {
   constexpr size_t kErasuresPerBatch = 1024;
-  replication::LocalStore* const store = shared_.journal->store();
-  const auto rows = ScanTree(store);
-  while (rows->Valid()) {
+  const auto& rows = page->rows();
+  const auto is_covered = [&] {
+    return old->Valid() && (!page->more() || (!rows.empty() && old->key() <= rows.rbegin()->key()));
+  };
+  const auto key_of = [](const pb::TreePage::Row& row) { return ByteView(row.key()); };
+  while (is_covered()) {
     std::vector<replication::StoreWrite> writes;
-    for (; rows->Valid() && writes.size() < kErasuresPerBatch; rows->Next()) {
-      if (IsTreeKey(rows->key())) {
-        writes.push_back(replication::WriteOf(Bytes(rows->key()), std::nullopt));
+    for (; is_covered() && writes.size() < kErasuresPerBatch; old->Next()) {
+      if (IsTreeKey(old->key()) && !std::ranges::binary_search(rows, old->key(), {}, key_of)) {
+        writes.push_back(replication::WriteOf(Bytes(old->key()), std::nullopt));
       }
     }
-    const Status admitted = co_await replication::AdmitEvenIfFull(store, 64 * writes.size());
-    KVFS_CO_RETURN_IF_ERROR(admitted);
-    KVFS_CO_RETURN_IF_ERROR(store->Apply(std::move(writes), {}).status());
+    KVFS_CO_RETURN_IF_ERROR(
+        co_await replication::AdmitEvenIfFull(shared_.journal->store(), 64 * writes.size()));
+    KVFS_CO_RETURN_IF_ERROR(shared_.journal->WriteCopy(std::move(writes)));
   }
-  co_return rows->status();
+  co_return old->status();
 }
 
 // Each file with chunks gets a content job, which fetches them.
@@ -156,10 +161,7 @@ Task<Status> TreeCopier::StorePage(pb::TreePage* page, uint64_t copy, client::Co
     if (filter != nullptr) {
       KVFS_CO_ASSIGN_OR_RETURN(value, Filtered(row.key(), std::move(*value), filter));
     }
-    if (!value.has_value()) {
-      continue;
-    }
-    if (row.key().starts_with(rows)) {
+    if (value.has_value() && row.key().starts_with(rows)) {
       const ByteView key = ByteView(row.key()).substr(rows.size());
       for (const client::ChunkRef& file :
            shared_.journal->tree()->rules()->FilesWithChunks(key, *value)) {
@@ -168,7 +170,7 @@ Task<Status> TreeCopier::StorePage(pb::TreePage* page, uint64_t copy, client::Co
     }
     writes.push_back(replication::WriteOf(std::move(*row.mutable_key()), std::move(value)));
   }
-  co_return store->Apply(std::move(writes), {}).status();
+  co_return shared_.journal->WriteCopy(std::move(writes));
 }
 
 Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t order,
@@ -201,7 +203,7 @@ Task<Status> TreeCopier::CopyIfNeeded(env::NodeId peer, Frontier floor, uint64_t
     request.set_page(number);
     return AskFor(peer, request);
   };
-  Copy copy{request.copy(), records, std::move(floor), order, digest};
+  Copy copy{request.copy(), records, std::move(floor), order, digest, peer};
   co_return co_await Replace(std::move(copy), std::move(page), &pages);
 }
 
@@ -236,17 +238,17 @@ Task<Status> TreeCopier::Replace(Copy copy, pb::TreePage page, const PageSource*
       journal->is_complete() ? nullptr : journal->tree()->rules()->NewCopyFilter();
   const Status sealed = co_await journal->SealLocked();
   KVFS_CO_RETURN_IF_ERROR(sealed);
-  KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree());
+  KVFS_CO_RETURN_IF_ERROR(journal->DiscardTree(copy.source));
   KVFS_CO_RETURN_IF_ERROR(shared_.base->Retire(copy.digest));
-  Status status = co_await EraseTree();
-  for (uint64_t next = 1; status.ok(); ++next) {
-    status = co_await StorePage(&page, copy.id, filter.get());
-    if (!status.ok() || !page.more()) {
+  const auto old = ScanTree(journal->store());
+  for (uint64_t next = 1;; ++next) {
+    KVFS_CO_RETURN_IF_ERROR(co_await EraseMissing(old.get(), &page));
+    KVFS_CO_RETURN_IF_ERROR(co_await StorePage(&page, copy.id, filter.get()));
+    if (!page.more()) {
       break;
     }
     KVFS_CO_ASSIGN_OR_RETURN(page, co_await (*pages)(next));
   }
-  KVFS_CO_RETURN_IF_ERROR(status);
   co_return journal->AdoptTree(copy.records, copy.floor, copy.order);
 }
 

@@ -51,12 +51,14 @@ class TreeCopier {
     Frontier floor{};
     uint64_t order = 0;
     uint64_t digest = 0;
+    env::NodeId source = 0;  // 0: a vault
   };
 
   uint64_t NewCopyId();
   // Replaces the tree, beginning with the first page. Requires the write lock.
   Task<Status> Replace(Copy copy, pb::TreePage page, const PageSource* pages);
-  Task<Status> EraseTree();
+  // Erases the keys of the `old` tree up to the end of the page, except those that it has.
+  Task<Status> EraseMissing(replication::StoreIterator* old, const pb::TreePage* page);
   Task<Result<pb::TreePage>> AskFor(env::NodeId peer, pb::TreeRequest request);
   // `filter` may be null.
   Task<Status> StorePage(pb::TreePage* page, uint64_t copy, client::CopyFilter* filter);

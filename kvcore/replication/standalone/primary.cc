@@ -197,7 +197,7 @@ Result<Position> Primary::Execute(const Commit& commit, const std::vector<uint16
       std::move(plan.writes.begin(), plan.writes.end(), std::back_inserter(writes));
     }
   }
-  TreeChange for_history{.age_micros = commit.age_micros};
+  TreeChange for_history{.age_micros = commit.age_micros, .step = commit.step};
   for (ChunkChange& change : *changes) {
     const size_t planned = writes.size();
     ChunkContext context;
