@@ -13,6 +13,9 @@
 #include "fs/admin/conflict_count.h"
 #include "fs/admin/repository_finder.h"
 #include "fs/files/content_reader.h"
+#include "fs/history/entries/thinning.h"
+#include "fs/history/restore/history.h"
+#include "fs/mount/vfs.h"
 #include "fs/programs/program_files.h"
 
 namespace kvfs::fs {
@@ -122,6 +125,7 @@ Task<FsResult<ListedConflict>> ToListed(client::Client* client, Namespace* names
   listed.id = item->ck;
   listed.kind = KindName(note.kind());
   listed.time = note.noted_at();
+  listed.is_of_import = client->derives_tree() && note.written_at() == 0;
   if (note.ancestor() != 0) {
     const InodeRef ref{.ino = note.ancestor(), .home = note.home()};
     auto ancestor = co_await LoadInode(client, ref);
@@ -378,10 +382,14 @@ Task<Errno> SettleConflict(client::Client* client, env::Env env, ListedConflict 
   erase.ck = conflict.id;
   commit.txns.push_back(std::move(txn));
   if (conflict.kept.has_value()) {
+    int64_t due_millis = env.clock->WallNanos() / 1'000'000;
+    if (mount != nullptr) {  // after an undo of the resolve, a merge needs the ancestor again
+      KVFS_CO_ASSIGN_OR_RETURN(const auto setting, co_await mount->history()->Reach());
+      due_millis += std::min(setting.has_value() ? setting->keep_micros() : 0, history::kHour) / 1000;
+    }
     client::Txn& job = commit.txns.emplace_back();
     job.pk = conflict.kept->key.pk;
-    job.work_puts.emplace_back(
-        derive::AncestorsJob(*conflict.kept, env.clock->WallNanos() / 1'000'000), Bytes());
+    job.work_puts.emplace_back(derive::AncestorsJob(*conflict.kept, due_millis), Bytes());
   }
   auto result = co_await client->Submit(std::move(commit));
   co_return ToErrno(result.status);

@@ -55,6 +55,7 @@ struct ListedConflict {
   std::optional<LoadedInode> ancestor;  // what they were made from; it has no name
   std::optional<derive::KeptAncestor> kept;  // where the tree is derived: the same, as stored
   bool is_settled = false;              // see VersionsToSettle()
+  bool is_of_import = false;  // no machine has shown the imported version under that name
   std::string repository;               // the git directory, if git maintains the file
 };
 

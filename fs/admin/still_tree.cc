@@ -15,12 +15,6 @@ constexpr uint64_t kStillPieceBytes = 4U << 20;
 constexpr uint32_t kStillPageEntries = 1024;
 constexpr uint64_t kStillNodeCacheBytes = 1U << 20;
 
-pb::MomentView ViewOfTag(int64_t tag) {
-  pb::MomentView view;
-  view.set_tag(tag);
-  return view;
-}
-
 StillTree::Entry EntryOfStandIn(const StandIn& stand_in) {
   return {.name = stand_in.record.sole_link().name(),
           .ref = stand_in.clone,
@@ -38,11 +32,11 @@ uint64_t BytesOfEntry(const StillTree::Entry& entry) {
 
 }  // namespace
 
-StillTree::StillTree(client::Client* client, env::Env env, int64_t moment,
-                     const StandIns* stand_ins)
+StillTree::StillTree(client::Client* client, env::Env env, uint64_t node,
+                     const pb::MomentView& moment, const StandIns* stand_ins)
     : stand_ins_(stand_ins),
-      moment_(client, /*node=*/0, ViewOfTag(moment)),
-      items_(moment != 0 ? &moment_ : client),
+      moment_(client, node, moment),
+      items_(moment.tag() != 0 ? &moment_ : client),
       chunks_(client, env, GeometryOf(client->info()), kStillNodeCacheBytes),
       names_(NamespaceOptions(), items_, env, nullptr),
       contents_(items_, &chunks_),

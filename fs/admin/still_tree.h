@@ -32,16 +32,18 @@ class StillTree {
     Bytes bytes{};  // empty if only a hole is left
   };
 
-  // `moment` is a tag, or 0 for the present. `stand_ins` are those that it was taken with.
-  StillTree(client::Client* client, env::Env env, int64_t moment, const StandIns* stand_ins);
+  // `moment` is of that node's history, and has the tag 0 for the present. `stand_ins` are those
+  // that it was taken with.
+  StillTree(client::Client* client, env::Env env, uint64_t node, const pb::MomentView& moment,
+            const StandIns* stand_ins);
 
+  Task<FsResult<Entry>> Load(InodeRef ref);
   Task<FsResult<Entry>> Find(Bytes path);
   Task<FsResult<Page>> List(InodeRef directory, uint64_t cookie);
   // Skips the holes at `offset`, by a multiple of `alignment`.
   Task<FsResult<Piece>> Read(InodeRef file, uint64_t offset, uint64_t alignment);
 
  private:
-  Task<FsResult<Entry>> Load(InodeRef ref);
   // Returns those in the directory that the moment lacks, since they are new.
   Task<FsResult<std::vector<Entry>>> NewFilesIn(Ino directory);
 

@@ -51,6 +51,7 @@ struct Generation {
   int64_t since_micros = 0;
   int64_t written_micros = 0;  // of the last write
   uint64_t number = 0;
+  Step step;  // of all its writes
   bool sealed = false;
   bool may_hold = false;  // as in WriteSource
   bool is_last = false;   // its writer has closed the file since

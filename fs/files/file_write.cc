@@ -105,7 +105,9 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
   {
     std::lock_guard lock(pin->mutex);
     const auto lost = pin->LostBy(source.handle);
-    if (!pin->dirty.empty() && pin->dirty.back()->lost != lost) {
+    const Step& step = StepScope::Current();
+    if (!pin->dirty.empty() &&
+        (pin->dirty.back()->lost != lost || pin->dirty.back()->step.id != step.id)) {
       pin->dirty.back()->sealed = true;
     }
     if (lost != nullptr) {
@@ -124,6 +126,7 @@ uint64_t FileManagerImpl::Buffer(const Pin& pin, uint64_t offset, ByteView data,
       pin->dirty.push_back(std::make_shared<Generation>(chunks_.geometry().chunk_bytes));
       pin->dirty.back()->since_micros = now;
       pin->dirty.back()->lost = lost;
+      pin->dirty.back()->step = step;
       pin->dirty.back()->number = pin->next_generation++;
     }
     Generation& generation = *pin->dirty.back();

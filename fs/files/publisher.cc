@@ -508,6 +508,7 @@ Task<Errno> Publisher::Commit(FileState* state, ContentPlan* plan, DatabaseFamil
   commit.may_use_reserve = options->may_use_reserve;
   if (options->generation != nullptr) {
     commit.age_micros = clock_->MonotonicMicros() - options->generation->written_micros;
+    commit.step = options->generation->step;
   }
   const writers::Stage stage =
       announces_writers() ? NextStage(state, *options, inode.record) : state->stage;

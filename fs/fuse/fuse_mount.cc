@@ -284,6 +284,8 @@ void FuseMount::Serve() {
   EndServing();
 }
 
+CallerSteps& FuseMount::steps() const { return server_->steps(); }
+
 void FuseMount::EndServing() {
   fuse_session_exit(session_);
   const uint64_t one = 1;

@@ -13,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "fs/fuse/caller/caller_steps.h"
 #include "fs/fuse/kernel/fuse_options.h"
 #include "fs/fuse/kernel/kernel_mount.h"
 #include "fs/fuse/kernel/operation_meters.h"
@@ -58,6 +59,8 @@ class FuseMount {
   // kBusy if requests are still under way after `deadline_micros`: nothing was torn down then, and
   // the process can only exit. Calls `while_waiting` repeatedly as long as it waits for requests.
   Status Stop(int64_t deadline_micros, const std::function<void()>& while_waiting = [] {});
+
+  CallerSteps& steps() const;
 
   // Requests being served now.
   int64_t InFlightCount() const;

@@ -1,11 +1,11 @@
 #include "fs/local/local_history.h"
 
 #include <algorithm>
-#include <map>
+#include <charconv>
 #include <ranges>
+#include <utility>
 
 #include "fs/history/entries/items.h"
-#include "fs/history/moments/change_groups.h"
 #include "fs/model/posix.h"
 #include "fs/names/paths.h"
 
@@ -23,52 +23,25 @@ Bytes WithoutEndSlash(Bytes path) {
   return path;
 }
 
-// A path of the local store that was deleted with all below it.
-struct DeletedTree {
-  int64_t began = INT64_MAX;
-  std::set<uint64_t> file_sizes{};
-};
+// Returns the shared directory of the shadow that a path of the local store lies in, and the rest.
+std::pair<Ino, ByteView> SplitShadow(ByteView stored) {
+  Ino directory = 0;
+  const auto parsed = std::from_chars(stored.data() + 1, stored.data() + stored.size(), directory);
+  return {directory, stored.substr(parsed.ptr - stored.data())};
+}
 
-// Returns the topmost paths below the shadows that were deleted while `group` was made.
-std::map<Bytes, DeletedTree> TreesDeletedDuring(const history::History::Listing& listing,
-                                                const pb::ChangeGroup& group) {
-  // A move deletes its source only when the whole copy is on the disk.
-  constexpr int64_t kLongestFlushMicros = 60 * history::kSecond;
-  const auto is_deleted_during = [&](const pb::MomentReply::Version& version) {
-    const history::Entry& entry = version.entry();
-    const bool is_shadow = version.path().rfind('/') == 0;
-    // A move may first rename its source out of the way.
-    const bool is_gone =
-        entry.cause() == history::Entry::DELETED || entry.cause() == history::Entry::RENAMED;
-    return !is_shadow && is_gone &&
-           entry.until() >= group.wall_first() - moments::kGroupPauseMicros &&
-           entry.until() <= group.wall_last() + kLongestFlushMicros;
-  };
-  auto deletions = listing.newest | std::views::filter(is_deleted_during);
-  std::set<Bytes> paths;
-  for (const pb::MomentReply::Version& version : deletions) {
-    paths.insert(version.path());
+template <typename Mappings>
+pb::ChangeFilter FilterOfShadows(const Mappings& mappings) {
+  pb::ChangeFilter filter;
+  for (const auto& mapping : mappings) {
+    filter.add_paths(mapping.stored);
   }
-  std::map<Bytes, DeletedTree> trees;
-  for (const pb::MomentReply::Version& version : deletions) {
-    Bytes top = version.path();
-    while (paths.contains(top.substr(0, top.rfind('/')))) {
-      top.resize(top.rfind('/'));
-    }
-    DeletedTree& tree = trees[top];
-    tree.began = std::min(tree.began, version.entry().until());
-    if (!S_ISDIR(version.entry().mode())) {
-      tree.file_sizes.insert(version.entry().size());
-    }
-  }
-  return trees;
+  filter.set_uid(kLocalReader);
+  filter.set_omits_root_entries(true);  // the shadows themselves, and the spools
+  return filter;
 }
 
 }  // namespace
-
-LocalHistory::Fingerprint LocalHistory::Fingerprint::Of(const pb::Inode& record) {
-  return {.size = record.size(), .mtime_micros = history::MicrosOf(record.mtime())};
-}
 
 Task<Errno> LocalHistory::FollowPeriod() {
   KVFS_CO_ASSIGN_OR_RETURN(const auto setting,
@@ -221,12 +194,12 @@ Task<Errno> LocalHistory::Run(history::RewindRequest request, Ino directory, Byt
     return shown.substr(0, shown.size() - (stored.size() - shadow_bytes)) +
            path.substr(shadow_bytes);
   };
-  std::set<Bytes> changed;  // in the shadow
+  std::map<Ino, std::set<Bytes>> changed{{directory, {}}};
   const auto report = request.report;
   request.reader = {.uid = kLocalReader};
-  request.report = [&](history::RewindStep step) {
-    if (step.kind != history::RewindStep::Kind::kUnchanged && step.path.size() > shadow_bytes) {
-      changed.insert(history::SplitPath(step.path).at(1));
+  request.report = [&](history::RewindAction step) {
+    if (step.kind != history::RewindAction::Kind::kUnchanged && step.path.size() > shadow_bytes) {
+      changed[directory].insert(history::SplitPath(step.path).at(1));
     }
     step.path = to_shown(step.path);
     report(step);
@@ -236,25 +209,103 @@ Task<Errno> LocalHistory::Run(history::RewindRequest request, Ino directory, Byt
     outcome->in_use->path = to_shown(outcome->in_use->path);
   }
   outcome->undo_path = shown;
-  auto guard = co_await shadows_->Lock();
-  const Errno refreshed = co_await shadows_->Refresh(directory);
-  guard.Release();
-  for (const Bytes& name : changed) {
-    co_await border_->parts().shared->ForgetName(directory, name);
-  }
-  co_return done.ok() ? refreshed : done;
+  const Errno announced = co_await Announce(&changed);
+  co_return done.ok() ? announced : done;
 }
 
-Task<Errno> LocalHistory::Rewind(const history::RewindRequest* request, History::Rewound* outcome) {
+Task<Errno> LocalHistory::Announce(const std::map<Ino, std::set<Bytes>>* changed) {
+  Errno first;
+  for (const auto& [directory, names] : *changed) {
+    auto guard = co_await shadows_->Lock();
+    const Errno refreshed = co_await shadows_->Refresh(directory);
+    guard.Release();
+    first = first.ok() ? refreshed : first;
+    for (const Bytes& name : names) {
+      co_await border_->parts().shared->ForgetName(directory, name);
+    }
+  }
+  co_return first;
+}
+
+Task<FsResult<LocalHistory::History::Location>> LocalHistory::Locate(
+    history::RewindRequest request) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf(request.path));
+  request.reader = {.uid = kLocalReader};
+  for (const Mapping& mapping : mappings) {
+    if (!mapping.is_shadow) {
+      request.path = mapping.stored;
+      auto location = co_await shadows_->vfs()->history()->Locate(request);
+      if (location.ok() || location.error() != Errno(ENOENT)) {
+        co_return location;
+      }
+    }
+  }
+  co_return Errno(ENOENT);
+}
+
+Task<FsResult<int64_t>> LocalHistory::MomentAt(int64_t at) {
+  if (shadows_->vfs() == nullptr) {
+    co_return int64_t{0};
+  }
+  History* const local = shadows_->vfs()->history();
+  KVFS_CO_ASSIGN_OR_RETURN(const auto setting, co_await local->Reach());
+  if (!setting.has_value() || setting->keep_micros() == 0 || at < setting->since()) {
+    co_return int64_t{0};
+  }
+  const history::RewindRequest root{.path = "/", .at = at, .reader = {.uid = kLocalReader}};
+  KVFS_CO_ASSIGN_OR_RETURN(const History::Location location, co_await local->Locate(root));
+  co_return location.view.tag();
+}
+
+// The copy goes into the shadow of the nearest shared directory, so all that it makes is local.
+Task<Errno> LocalHistory::CopyTo(const Mapping* mapping, history::RewindRequest request,
+                                 Bytes shown, History::Rewound* outcome) {
+  Bytes above = shown;
+  FsResult<InodeRef> directory = co_await FindPath(border_->parts().names, above);
+  while (!directory.ok() && directory.error() == Errno(ENOENT)) {
+    above.resize(above.rfind('/'));
+    directory = co_await FindPath(border_->parts().names, above);
+  }
+  if (!directory.ok() || directory->ino != directory->home) {
+    co_return directory.ok() ? history::kInTheWay : directory.error();
+  }
+  if (!request.is_dry_run) {
+    const auto guard = co_await shadows_->Lock();
+    KVFS_CO_ASSIGN_OR_RETURN(std::ignore, co_await border_->PrepareParent(directory->ino));
+  }
+  request.path = mapping->stored;
+  request.to = ShadowPath(directory->ino) + shown.substr(above.size());
+  co_return co_await Run(std::move(request), directory->ino, std::move(shown), outcome);
+}
+
+Task<Errno> LocalHistory::Rewind(const history::RewindRequest* request, History::Rewound* outcome,
+                                 Bytes* missing) {
   KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf(request->path));
   for (const Mapping& mapping : mappings) {
-    if (!mapping.is_shadow && shadows_->Find(mapping.directory) != 0) {
-      history::RewindRequest own = *request;
-      own.path = mapping.stored;
-      const Errno done = co_await Run(std::move(own), mapping.directory, mapping.shown, outcome);
-      if (done != Errno(ENOENT)) {
-        co_return done;
+    history::RewindRequest own = *request;
+    own.path = mapping.stored;
+    own.reader = {.uid = kLocalReader};
+    Errno done = ENOENT;
+    if (mapping.is_shadow) {
+      continue;
+    }
+    if (!request->to.has_value() && shadows_->Find(mapping.directory) != 0) {
+      done = co_await Run(std::move(own), mapping.directory, mapping.shown, outcome);
+    } else if ((co_await shadows_->vfs()->history()->Locate(own)).ok()) {
+      if (!request->to.has_value()) {
+        const size_t below = SplitShadow(mapping.stored).second.size();
+        *missing = mapping.shown.substr(0, mapping.shown.size() - below);
+        if (!request->is_dry_run && !(co_await FindPath(border_->parts().names, *missing)).ok()) {
+          co_return ENOTDIR;
+        }
+        own.to_names_file = true;
       }
+      missing->clear();
+      const Bytes shown = WithoutEndSlash(request->to.value_or(mapping.shown));
+      done = co_await CopyTo(&mapping, std::move(own), shown, outcome);
+    }
+    if (done != Errno(ENOENT)) {
+      co_return done;
     }
   }
   co_return ENOENT;
@@ -284,7 +335,7 @@ Task<Errno> LocalHistory::RewindShadow(const Mapping* mapping,
   if (directory == mapping->directory && shadows_->Find(directory) != 0) {
     own.to.reset();
   }
-  own.report = [&](const history::RewindStep& step) {
+  own.report = [&](const history::RewindAction& step) {
     if (step.path != shown) {  // that is the shared directory
       request->report(step);
     }
@@ -292,7 +343,7 @@ Task<Errno> LocalHistory::RewindShadow(const Mapping* mapping,
   History::Rewound outcome;
   const Errno done = co_await Run(std::move(own), directory, shown, &outcome);
   if (outcome.in_use.has_value()) {
-    request->report({history::RewindStep::Kind::kFailed, outcome.in_use->path, nullptr, done});
+    request->report({history::RewindAction::Kind::kFailed, outcome.in_use->path, nullptr, done});
     co_return Errno();
   }
   co_return done == Errno(ENOENT) ? Errno() : done;
@@ -315,94 +366,85 @@ Task<Errno> LocalHistory::RewindBelow(const history::RewindRequest* request) {
   co_return Errno();
 }
 
-Task<Errno> LocalHistory::UndoBelow(history::RewindRequest request,
-                                    const std::vector<Bytes>* directories,
-                                    const pb::ChangeGroup* group) {
-  constexpr uint32_t kMaxGroups = 1000;
-  if (shadows_->vfs() == nullptr) {
-    co_return Errno();
-  }
-  // `rm -r` may have deleted local files for a long time before it reached a shared one.
-  const Credentials reader{.uid = kLocalReader};
-  KVFS_CO_ASSIGN_OR_RETURN(
-      const auto own, co_await shadows_->vfs()->history()->Changes("/", reader, kMaxGroups, 0));
-  int64_t first = group->wall_first();
-  for (const pb::ChangeGroup& local : own.groups()) {
-    if (local.wall_last() + moments::kGroupPauseMicros > group->wall_first()) {
-      first = std::min(first, local.wall_first());
-    }
-  }
-  request.at = first - 1;
-  for (const Bytes& directory : *directories) {
-    request.path = directory;
-    const Errno done = co_await RewindBelow(&request);
-    KVFS_CO_RETURN_IF_ERROR(done);
-  }
-  co_return Errno();
-}
+// ---- Steps ----
 
-Task<FsResult<bool>> LocalHistory::HeldAnyOf(history::RewindRequest request,
-                                             const std::set<Fingerprint>* files) {
-  bool is_found = false;
-  request.is_dry_run = true;
-  request.to = "/unused";  // no shadow has that name, so each file is reported as restored
-  request.reader = {.uid = kLocalReader};
-  request.report = [&](const history::RewindStep& step) {
-    if (step.version != nullptr && files->contains(Fingerprint::Of(step.version->source.record))) {
-      is_found = true;
-    }
-  };
-  History::Rewound outcome;
-  const Errno done = co_await shadows_->vfs()->history()->Rewind(&request, &outcome);
-  if (!done.ok() && done != Errno(ENOENT)) {
-    co_return done;
-  }
-  co_return is_found;
-}
-
-// Neither store records such a move, so it is recognised by a deletion of an equal local file.
-Task<Errno> LocalHistory::UndoSharing(history::RewindRequest request,
-                                      const std::set<Fingerprint>* displaced,
-                                      const pb::ChangeGroup* group) {
-  constexpr size_t kMaxVersions = 100'000;
-  if (shadows_->vfs() == nullptr || displaced->empty() || group->author() != 0) {
-    co_return Errno();
-  }
-  const Errno followed = co_await follow_();  // the undo may have moved directories back
-  KVFS_CO_RETURN_IF_ERROR(followed);
-  KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf("/"));
+Task<FsResult<pb::MomentReply>> LocalHistory::Steps(Bytes path, uint32_t limit, StepId only_step) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf(std::move(path)));
   if (mappings.empty()) {
-    co_return Errno();
+    co_return pb::MomentReply();
   }
-  const Credentials reader{.uid = kLocalReader};
-  KVFS_CO_ASSIGN_OR_RETURN(const auto listing,
-                           co_await shadows_->vfs()->history()->List("/", reader, kMaxVersions));
-  const auto is_displaced_size = [displaced](uint64_t size) {
-    const auto next = displaced->lower_bound({.size = size, .mtime_micros = INT64_MIN});
-    return next != displaced->end() && next->size == size;
+  pb::MomentRequest::Changes question;
+  *question.mutable_filter() = FilterOfShadows(mappings);
+  question.set_max_steps(limit);
+  question.set_only_step(only_step);
+  co_return co_await shadows_->vfs()->history()->Changes(std::move(question));
+}
+
+Bytes LocalHistory::ShownPath(ByteView stored) const {
+  const auto [directory, rest] = SplitShadow(stored);
+  return shadows_->PathOf(directory) + Bytes(rest);
+}
+
+void LocalHistory::ShowPaths(pb::StepSummary* step) const {
+  for (pb::PathChange& change : *step->mutable_changes()) {
+    change.set_path(ShownPath(change.path()));
+    if (!change.to().empty()) {
+      change.set_to(ShownPath(change.to()));
+    }
+  }
+}
+
+Task<history::MinorChange> LocalHistory::Classify(pb::StepSummary step, Bytes named) {
+  if (step.created() == step.count()) {
+    co_return history::MinorChange::kNewLocalFiles;
+  }
+  ShowPaths(&step);
+  const auto is_new = [](const pb::PathChange& one) {
+    return one.kind() == pb::PathChange::CREATED;
   };
-  const std::map<Bytes, DeletedTree> trees = TreesDeletedDuring(listing, *group);
-  for (const auto& [path, tree] : trees) {
-    const Bytes shadow = path.substr(0, path.find('/', 1));
-    const auto mapping = std::ranges::find(mappings, shadow, &Mapping::stored);
-    // UndoBelow() covers a directory that was removed too.
-    if (mapping == mappings.end() || shadows_->Find(mapping->directory) == 0 ||
-        std::ranges::none_of(tree.file_sizes, is_displaced_size)) {
-      continue;
-    }
-    request.path = path;
-    request.at = tree.began - 1;
-    request.to = path;  // a copy replaces nothing
-    request.to_names_file = true;
-    KVFS_CO_ASSIGN_OR_RETURN(const bool was_moved, co_await HeldAnyOf(request, displaced));
-    if (was_moved) {
-      const Bytes shown = mapping->shown + path.substr(shadow.size());
-      History::Rewound outcome;
-      const Errno done = co_await Run(request, mapping->directory, shown, &outcome);
-      KVFS_CO_RETURN_IF_ERROR(done);
-    }
+  auto& changes = *step.mutable_changes();
+  changes.erase(std::ranges::remove_if(changes, is_new).begin(), changes.end());
+  step.set_count(step.count() - step.created());
+  co_return co_await shadows_->vfs()->history()->Classify(&step, std::move(named));
+}
+
+Task<Errno> LocalHistory::Undo(history::RewindRequest request, StepId step,
+                               History::Rewound* outcome) {
+  KVFS_CO_RETURN_IF_ERROR(co_await follow_());  // the shared directories may have moved back
+  KVFS_CO_ASSIGN_OR_RETURN(auto mappings, co_await MappingsOf(request.path));
+  std::erase_if(mappings,
+                [this](const Mapping& one) { return shadows_->Find(one.directory) == 0; });
+  if (mappings.empty()) {
+    co_return history::kNoSuchStep;
   }
-  co_return Errno();
+  std::map<Ino, std::set<Bytes>> changed;
+  request.reader = {.uid = kLocalReader};
+  request.report = [&, report = request.report,
+                    is_dry_run = request.is_dry_run](history::RewindAction action) {
+    const auto [directory, rest] = SplitShadow(action.path);
+    if (!is_dry_run && action.kind != history::RewindAction::Kind::kUnchanged && !rest.empty()) {
+      changed[directory].insert(history::SplitPath(rest).front());
+    }
+    action.path = ShownPath(action.path);
+    report(action);
+  };
+  const Errno done = co_await shadows_->vfs()->history()->Undo(
+      std::move(request), FilterOfShadows(mappings), step, outcome);
+  ShowPaths(&outcome->undone);
+  if (outcome->in_use.has_value()) {
+    outcome->in_use->path = ShownPath(outcome->in_use->path);
+  }
+  const Errno announced = co_await Announce(&changed);
+  co_return done.ok() ? announced : done;
+}
+
+Task<FsResult<bool>> LocalHistory::IsLocalName(EntryName entry, bool is_directory) {
+  KVFS_CO_ASSIGN_OR_RETURN(const Border::Found found,
+                           co_await border_->FindLocal(entry.parent, entry.name));
+  if (found.side == Side::kLocal) {
+    co_return true;
+  }
+  co_return co_await border_->Matches(std::move(entry), is_directory);
 }
 
 }  // namespace kvfs::fs

@@ -2,8 +2,8 @@
 // of the local store, and so never leaves this machine. Borrows its argument. Thread-safe.
 #pragma once
 
-#include <compare>
 #include <cstdint>
+#include <map>
 #include <set>
 
 #include "fs/history/restore/history.h"
@@ -14,15 +14,6 @@ namespace kvfs::fs {
 class LocalHistory {
  public:
   using History = history::History;
-
-  // What a file keeps when it moves between a local and a shared name, which copies it.
-  struct Fingerprint {
-    uint64_t size = 0;
-    int64_t mtime_micros = 0;
-
-    static Fingerprint Of(const pb::Inode& record);
-    auto operator<=>(const Fingerprint&) const = default;
-  };
 
   // `follow` brings the paths of the shadows up to date.
   LocalHistory(Border* border, std::function<Task<Errno>()> follow)
@@ -45,18 +36,27 @@ class LocalHistory {
   Task<FsResult<History::Piece>> Read(history::RewindRequest request, uint64_t offset);
   Task<Errno> Browse(history::RewindRequest request, const history::NameRange* range,
                      history::PastEntries* entries);
-  // Rewinds a path that is or was local, in place.
-  Task<Errno> Rewind(const history::RewindRequest* request, History::Rewound* outcome);
+  Task<FsResult<History::Location>> Locate(history::RewindRequest request);
+  // Returns the moment of the whole store at that time, or 0.
+  Task<FsResult<int64_t>> MomentAt(int64_t at);
+  // Rewinds a path that is or was local, or makes a local copy of it. Fails with ENOTDIR if the
+  // shared directory `*missing` is gone, which it lay in.
+  Task<Errno> Rewind(const history::RewindRequest* request, History::Rewound* outcome,
+                     Bytes* missing);
   // Follows the rewind of a shared directory. Brings back the local names below it, and earlier
   // versions of those that are files. It removes none, since a local file has no other copy.
   Task<Errno> RewindBelow(const history::RewindRequest* request);
-  // Follows an undo that has brought shared directories back, in the same way. `group` was undone.
-  Task<Errno> UndoBelow(history::RewindRequest request, const std::vector<Bytes>* directories,
-                        const pb::ChangeGroup* group);
-  // Follows an undo that has removed or replaced the shared files `displaced`. Those that `group`
-  // had moved there from a local name get that name back. Replaces no local file.
-  Task<Errno> UndoSharing(history::RewindRequest request, const std::set<Fingerprint>* displaced,
-                          const pb::ChangeGroup* group);
+
+  // As History::Changes() for steps. The changes keep the paths of the local store.
+  Task<FsResult<pb::MomentReply>> Steps(Bytes path, uint32_t limit, StepId only_step = 0);
+  // Gives them the paths that programs see.
+  void ShowPaths(pb::StepSummary* step) const;
+  Task<history::MinorChange> Classify(pb::StepSummary step, Bytes named);
+  // As History::Undo(), in the shared directories that exist.
+  Task<Errno> Undo(history::RewindRequest request, StepId step, History::Rewound* outcome);
+
+  // Whether a name in a shared directory is local, or would be if it were made.
+  Task<FsResult<bool>> IsLocalName(EntryName entry, bool is_directory);
   bool HasNamesIn(Ino directory) const { return shadows_->Find(directory) != 0; }
 
  private:
@@ -68,13 +68,15 @@ class LocalHistory {
     bool is_shadow = false;  // false: it lies in that
   };
 
+  Bytes ShownPath(ByteView stored) const;
   // Returns nothing while history is off.
   Task<FsResult<std::vector<Mapping>>> MappingsOf(Bytes path);
   Task<Errno> RewindShadow(const Mapping* mapping, const history::RewindRequest* request);
-  // Whether a file at or below the request's path, which is one of the local store, was among
-  // `files` at its time.
-  Task<FsResult<bool>> HeldAnyOf(history::RewindRequest request,
-                                 const std::set<Fingerprint>* files);
+  // Copies what the mapping led to, to the path `shown`, which becomes local.
+  Task<Errno> CopyTo(const Mapping* mapping, history::RewindRequest request, Bytes shown,
+                     History::Rewound* outcome);
+  // Tells the shadows and the kernel of the names that have changed, by shared directory.
+  Task<Errno> Announce(const std::map<Ino, std::set<Bytes>>* changed);
   // `shown` is the path that programs see for what `request` changes.
   Task<Errno> Run(history::RewindRequest request, Ino directory, Bytes shown,
                   History::Rewound* outcome);

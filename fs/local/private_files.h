@@ -27,6 +27,7 @@ class PrivateFiles {
     HeldNode node;       // null if a restart has not found the file
     HeldNode directory;  // only after a restart, and null for the root
     int64_t made_micros = 0;
+    Step step = StepScope::Current();  // which has made it, and so also shares it
 
     env::AsyncMutex mutex;         // held during each call on the content
     std::shared_ptr<Spool> spool;  // guarded by it; null before the first write and after the hold

@@ -74,7 +74,7 @@ Task<Errno> PrivateFiles::End(FilePtr file, When when, std::vector<Spent>* spent
   if (open.ok()) {
     if (ends && file->spool != nullptr) {
       const StoredHandle target{shared_, file->ino, open->handle};
-      is_copied = co_await file->spool->CopyTo(target);
+      is_copied = co_await InStep(file->step, [&] { return file->spool->CopyTo(target); });
     }
     const Errno released = co_await shared_->Release(file->ino, open->handle);
     KVFS_CO_RETURN_IF_ERROR(released);

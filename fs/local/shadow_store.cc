@@ -1,5 +1,6 @@
 #include "fs/local/shadow_store.h"
 
+#include <algorithm>
 #include <charconv>
 #include <sstream>
 
@@ -222,6 +223,16 @@ std::set<ShadowStore::Place> ShadowStore::places() const {
     places.emplace(key.second, path);
   }
   return places;
+}
+
+std::string ShadowStore::PathOf(Ino directory) const {
+  const std::lock_guard lock(mutex_);
+  if (const auto shadow = shadows_.find(directory); shadow != shadows_.end()) {
+    return shadow->second.path;
+  }
+  const auto retired =
+      std::ranges::find_last(retired_, directory, [](const auto& one) { return one.first.second; });
+  return retired.empty() ? "?" : retired.front().second;
 }
 
 Task<Errno> ShadowStore::SetHistoryPeriod(int64_t keep_micros) {

@@ -63,6 +63,8 @@ class ShadowStore {
   using Place = std::pair<Ino, std::string>;
   // Returns those of the present shadows and of the removed ones.
   std::set<Place> places() const;
+  // Returns the path of one of them, or "?".
+  std::string PathOf(Ino directory) const;
   // Sets the period of the local files' history, also for a store that is yet to be made. Requires
   // Lock().
   Task<Errno> SetHistoryPeriod(int64_t keep_micros);

@@ -426,6 +426,15 @@ Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size
   return stem + mark + extension;
 }
 
+std::optional<Bytes> WithoutConflictMark(ByteView text, size_t begin) {
+  for (size_t at = text.find('.', begin); at != ByteView::npos; at = text.find('.', at + 1)) {
+    if (const std::optional<ByteView> mark = LeadingConflictMark(text.substr(at))) {
+      return Bytes(text).erase(at, mark->size());
+    }
+  }
+  return std::nullopt;
+}
+
 Ino CopyIno(Ino ino, const client::Dot& dot) {
   Bytes bytes;
   PutFixed64(&bytes, ino);

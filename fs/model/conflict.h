@@ -115,6 +115,8 @@ Bytes ConflictName(ByteView name, const VersionStamp& stamp, uint32_t hash, size
                    ByteView machine = {});
 // Returns the `.conflict-<node>-<time>-<hash>` with which `text` begins, if any.
 std::optional<ByteView> LeadingConflictMark(ByteView text);
+// Removes the first of those from `begin` on. Returns nullopt if there is none.
+std::optional<Bytes> WithoutConflictMark(ByteView text, size_t begin = 0);
 inline bool IsConflictName(ByteView name) { return name.find(".conflict-") != ByteView::npos; }
 
 // The number of a conflict copy: of kCopyInoBit and up, which AllocateInode never reaches.

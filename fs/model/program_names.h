@@ -1,5 +1,5 @@
-// The names of other programs' files that kvfs treats specially: SQLite, LMDB, git and office
-// programs. Pure.
+// The names of other programs' files that kvfs treats specially: SQLite, LMDB, git, editors and
+// office programs. Pure.
 #pragma once
 
 #include <algorithm>
@@ -22,6 +22,7 @@ enum class FileRole : uint8_t {
   kGitState,       // an entry of a git directory that git writes, and people do not edit
   kGitUnfinished,  // exists during an operation whose work is only in the index
   kOfficeLock,     // says who has a document open
+  kEditorSwap,     // has the unsaved changes of a file that vim has open
 };
 
 namespace git {
@@ -69,6 +70,8 @@ inline constexpr auto kProgramNames = std::to_array<ProgramName>({
     {"rebase-merge", FileRole::kGitUnfinished},
     {".~lock.*#", FileRole::kOfficeLock},  // LibreOffice
     {"~$*", FileRole::kOfficeLock},        // Microsoft Office
+    {".*.swp", FileRole::kEditorSwap},
+    {".*.swo", FileRole::kEditorSwap},
 });
 
 // Returns the patterns of a role, as C strings.
@@ -89,6 +92,10 @@ Bytes FillPattern(ByteView pattern, ByteView text);
 
 bool MatchesPattern(ByteView pattern, ByteView name);
 bool HasRole(ByteView name, FileRole role);
+// Whether a program keeps a file of this name only while it has another one open.
+inline bool IsSessionFile(ByteView name) {
+  return HasRole(name, FileRole::kOfficeLock) || HasRole(name, FileRole::kEditorSwap);
+}
 // Returns the name of the database to which a file of this name and role would belong.
 std::optional<Bytes> DatabaseOf(ByteView name, FileRole role);
 // Returns the names that a database's file of this role can have. Not for kSuperJournal.

@@ -90,6 +90,31 @@ std::unique_ptr<client::BurstRule> FilesystemRules::NewBurstRule() const {
   return std::make_unique<derive::BurstRule>();
 }
 
+// A change of a name also writes the record of the inode that has it.
+std::vector<uint64_t> FilesystemRules::InodesChangedBy(const std::vector<client::Txn>& txns) const {
+  const auto has_tag = [](const client::Write& write, keys::Tag tag) {
+    return !write.ck.empty() && static_cast<keys::Tag>(write.ck.front()) == tag;
+  };
+  const auto is_entry = [&](const client::Write& write) {
+    return has_tag(write, keys::Tag::kDentry);
+  };
+  std::vector<uint64_t> inodes;
+  for (const client::Txn& txn : txns) {
+    const std::optional<Ino> home = keys::HomeOfPk(txn.pk);
+    if (!home.has_value()) {
+      continue;
+    }
+    for (const client::Write& write : txn.writes) {
+      if (has_tag(write, keys::Tag::kInode)) {
+        inodes.push_back(keys::ParseOwner(write.ck).value_or(0));
+      } else if (has_tag(write, keys::Tag::kSelf) && std::ranges::none_of(txn.writes, is_entry)) {
+        inodes.push_back(*home);
+      }
+    }
+  }
+  return inodes;
+}
+
 client::Hold FilesystemRules::HoldOf(const client::ChunkRef& file) const {
   const Bytes pk = keys::DirectoryPk(file.home);
   return {.file = file,

@@ -20,6 +20,7 @@ class FilesystemRules : public client::TreeRules {
                                         const client::RecordId& record,
                                         client::TreeReader* tree) const override;
   std::unique_ptr<client::BurstRule> NewBurstRule() const override;
+  std::vector<uint64_t> InodesChangedBy(const std::vector<client::Txn>& txns) const override;
   client::Hold HoldOf(const client::ChunkRef& file) const override;
   bool IsNoticeable(ByteView ck, ByteView before, ByteView after) const override;
   Result<client::TreeEffects> Apply(ByteView facts, const client::RecordId& record,

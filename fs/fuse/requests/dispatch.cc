@@ -32,6 +32,8 @@ void Dispatch(FuseServer* server, fuse_session* session, const fuse_buf& buffer)
   assert(buffer.size >= sizeof(header));
   std::memcpy(&header, buffer.mem, sizeof(header));
   dispatched_request = header.unique;
+  const StepScope step(
+      server->steps().OfRequest({static_cast<const char*>(buffer.mem), buffer.size}));
   fuse_session_process_buf(session, &buffer);
   if (dispatched_request.has_value() && header.opcode != FUSE_INTERRUPT) {  // libfuse has replied
     const bool is_served = header.opcode == FUSE_INIT || header.opcode == FUSE_DESTROY;

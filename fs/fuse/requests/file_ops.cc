@@ -66,12 +66,20 @@ Task<Errno> DropPrivileges(FuseServer* server, Ino ino, int flags, Credentials w
   co_return co_await DropSetIds(server, ino, who);
 }
 
+void NoteOpener(const Request& request, FuseServer* server, const fuse_file_info& file) {
+  if ((file.flags & O_ACCMODE) != O_RDONLY) {
+    server->steps().NoteOpened(file.fh, request.who().pid);
+  }
+}
+
 Task<void> ReplyCreated(Request* request, FuseServer* server, Ino parent, CreateReply reply,
                         fuse_file_info file) {
   file.fh = reply.open.handle;
   file.keep_cache = reply.open.keep_cache;
   file.direct_io = reply.open.bypass_cache;
+  NoteOpener(*request, server, file);
   if (request->Create(server->EntryOf(reply.attr, parent), file) != 0) {
+    server->steps().NoteReleased(file.fh);
     (void)co_await server->vfs().Release(reply.attr.ino, reply.open.handle);
     server->vfs().Forget(reply.attr.ino, 1);
   }
@@ -155,7 +163,9 @@ Task<void> Open(Request request, FuseServer* server, Ino ino, fuse_file_info fil
     // Whoever only reads has nothing to publish at close, and no locks but the kernel's own.
     file.noflush = (file.flags & O_ACCMODE) == O_RDONLY &&
                    (!server->options().is_shared || server->options().has_local_locks);
+    NoteOpener(request, server, file);
     if (request.Open(file) != 0) {
+      server->steps().NoteReleased(file.fh);
       (void)co_await server->vfs().Release(ino, reply->handle);
     }
   } else {
@@ -275,6 +285,7 @@ void OnFlush(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
 }
 
 Task<void> Release(Request request, FuseServer* server, Ino ino, uint64_t handle) {
+  server->steps().NoteReleased(handle);
   Errno error = co_await server->vfs().Release(ino, handle);
   request.Error(error);
 }

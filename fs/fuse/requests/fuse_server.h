@@ -8,6 +8,7 @@
 
 #include <atomic>
 
+#include "fs/fuse/caller/caller_steps.h"
 #include "fs/fuse/kernel/fuse_options.h"
 #include "fs/fuse/kernel/libfuse.h"
 #include "fs/fuse/kernel/node_ids.h"
@@ -49,6 +50,7 @@ class FuseServer {
   // The same, with FuseOptions::raises_events.
   EchoCaller* echoes() { return echoes_; }
   void SetEchoes(EchoCaller* echoes) { echoes_ = echoes; }
+  CallerSteps& steps() { return steps_; }
   PathRetries& path_retries() { return path_retries_; }
   SuspendWatch& suspend_watch() { return suspend_watch_; }
 
@@ -94,6 +96,7 @@ class FuseServer {
   InterruptMonitor* interrupts_ = nullptr;
   EchoCaller* echoes_ = nullptr;
   OperationMeters operations_;
+  CallerSteps steps_;
   PathRetries path_retries_;
   SuspendWatch suspend_watch_{options_.warn};
   std::atomic<uint32_t> init_flags_{0};

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cassert>
+#include <functional>
+#include <string>
 
 #include "fs/history/moments/schedule.h"
 #include "fs/model/posix.h"
@@ -38,6 +40,11 @@ Bytes WithoutBookkeeping(std::optional<pb::Inode> record) {
   record->clear_gc_gen();
   record->clear_family();
   return record->SerializeAsString();
+}
+
+// All who work in a directory change its times and its record, so those tell no steps apart.
+bool IsNameOrFile(const Subject& subject) {
+  return subject.is_entry() || (subject.is_record() && subject.owner != subject.home);
 }
 
 Cause::Cause CauseBetween(const pb::Inode& before, const std::optional<pb::Inode>& after) {
@@ -81,6 +88,44 @@ BatchSaver::BatchSaver(const Rows* rows, ChangedItems* changed,
 
 // ---- Examining ----
 
+Result<Ino> BatchSaver::InodeOf(Item* item) const {
+  if (!item->subject.is_entry()) {
+    return item->subject.owner;
+  }
+  KVFS_ASSIGN_OR_RETURN(std::optional<Bytes> value, NewValue(item->stored));
+  if (!value.has_value()) {
+    KVFS_RETURN_IF_ERROR(ReadBefore(item));
+    value = item->before;
+  }
+  const Result<pb::Dentry> entry = DecodeDentry(value.value_or(Bytes()));
+  return entry.ok() ? entry->ino() : 0;
+}
+
+Status BatchSaver::Attribute() {
+  for (auto& [subject, item] : items_) {
+    if (!change_.shares.empty()) {
+      KVFS_ASSIGN_OR_RETURN(const Ino ino, InodeOf(&item));
+      for (const replication::StepShare& share : change_.shares) {
+        if (!std::ranges::binary_search(share.inodes, ino)) {
+          continue;
+        }
+        if (item.step == nullptr) {
+          item.step = &share.step;
+        } else {
+          item.later_steps.push_back(&share.step);
+        }
+      }
+    }
+    item.step = item.step != nullptr ? item.step : &change_.step;
+  }
+  return Status::Ok();
+}
+
+bool BatchSaver::IsSameWork(const ChangedItem& changed, const Step& step) const {
+  return changed.author == change_.author && changed.step == step.id &&
+         (step.id != 0 || changed.resumed_at == resumed_at_);
+}
+
 bool BatchSaver::ReplacesRestedValue() const {
   return std::ranges::any_of(items_, [this](const auto& one) {
     const auto found = changed_->find(one.first);
@@ -88,14 +133,23 @@ bool BatchSaver::ReplacesRestedValue() const {
   });
 }
 
-bool BatchSaver::ReplacesOthersValue() const {
-  return std::ranges::any_of(items_, [this](const auto& one) {
-    const Subject& subject = one.second.subject;
-    const auto found = changed_->find(one.first);
-    // All machines that work in a directory change its times.
-    return subject.owner != subject.home && found != changed_->end() &&
-           found->second.author != change_.author;
-  });
+bool BatchSaver::ReplacesOthersValue(replication::Handovers* handovers) const {
+  bool replaces = false;
+  for (const auto& [subject, item] : items_) {
+    const auto found = IsNameOrFile(item.subject) ? changed_->find(subject) : changed_->end();
+    if (found == changed_->end()) {
+      continue;
+    }
+    const ChangedItem& other = found->second;
+    const StepId step = item.step->id;
+    if (other.author != change_.author) {
+      replaces = true;
+    } else if (other.step != step) {
+      replaces |= step == 0 || other.step == 0 ||
+                  handovers->IsFirst(std::hash<Bytes>()(subject), other.step, step);
+    }
+  }
+  return replaces;
 }
 
 Status BatchSaver::ReadBefore(Item* item) const {
@@ -143,7 +197,8 @@ Result<bool> BatchSaver::IsVisible(Item* item) {
 Result<bool> BatchSaver::Examine(bool is_exact) {
   bool is_visible = false;
   for (auto& [subject, item] : items_) {
-    item.is_visible = !is_exact && changed_->contains(subject);
+    const auto changed = is_exact ? changed_->end() : changed_->find(subject);
+    item.is_visible = changed != changed_->end() && IsSameWork(changed->second, *item.step);
     if (!item.is_visible) {
       KVFS_ASSIGN_OR_RETURN(item.is_visible, IsVisible(&item));
     }
@@ -154,8 +209,13 @@ Result<bool> BatchSaver::Examine(bool is_exact) {
 
 // ---- Saving ----
 
-pb::SavedItem BatchSaver::Saved() const {
+pb::SavedItem BatchSaver::Saved(const Step& step) const {
   pb::SavedItem saved;
+  if (step.id != 0) {
+    saved.set_step(step.id);
+    saved.set_program(std::string(step.program.text()));
+    saved.set_undoes(step.undoes);
+  }
   saved.set_wall_until(wall_at_);
   saved.set_author(change_.author);
   saved.set_resumed_at(resumed_at_);
@@ -203,38 +263,68 @@ Result<Cause::Cause> BatchSaver::CauseOf(const Item& item) {
   return item.stored.empty() ? Cause::DELETED : Cause::REPLACED;
 }
 
-// Usually a moment parts such changes. But the states within a run of stashed records have none.
-Status BatchSaver::SaveIfLater(const Bytes& subject, Item* item, int64_t tag) {
-  const auto changed = changed_->find(subject);
-  const bool is_name_or_file =
-      item->subject.is_entry() ||
-      (item->subject.is_record() && item->subject.owner != item->subject.home);
-  if (change_.author == 0 || !is_name_or_file || changed == changed_->end() ||
-      (changed->second.author == change_.author && changed->second.resumed_at == resumed_at_)) {
+// Usually a moment parts such changes. But the states within a run of stashed records have none,
+// and neither have those between steps that alternate.
+Status BatchSaver::SaveIfLater(const Bytes& subject, const Step& step, int64_t tag) {
+  constexpr int kMaxLaterSteps = 256;  // each rewrites the row
+  ChangedItem& changed = changed_->at(subject);
+  if (IsSameWork(changed, step)) {
     return Status::Ok();
   }
-  KVFS_ASSIGN_OR_RETURN(const bool is_visible, IsVisible(item));  // Examine() may have guessed
   Bytes key = RowKey(subject, tag);
-  KVFS_ASSIGN_OR_RETURN(const auto stored, replication::StoreItems(rows_->store()).Read(key));
-  pb::SavedItem saved;
-  if (!is_visible || !stored.has_value()) {
-    return Status::Ok();
+  std::optional<Bytes> stored;
+  if (const auto added = added_.find(key); added != added_.end()) {
+    stored = added->second;
+  } else {
+    KVFS_ASSIGN_OR_RETURN(stored, replication::StoreItems(rows_->store()).Read(key));
   }
-  if (!saved.ParseFromString(*stored)) {
+  pb::SavedItem saved;
+  if (!stored.has_value() || !saved.ParseFromString(*stored)) {
     return Status::Ok();  // the row's readers report that, and the change must not fail for it
   }
-  saved.set_was_absent(changed->second.was_absent);
-  *saved.mutable_later() = Saved();
+  changed.has_later = true;
+  if (step.id != 0 && std::ranges::contains(saved.later(), step.id, &pb::SavedItem::step)) {
+    return Status::Ok();
+  }
+  if (saved.later_size() >= kMaxLaterSteps) {
+    merges_steps_ = true;
+    return Status::Ok();
+  }
+  saved.set_was_absent(changed.was_absent);
+  *saved.add_later() = Saved(step);
   added_[std::move(key)] = saved.SerializeAsString();
+  return Status::Ok();
+}
+
+Status BatchSaver::SaveFirst(const Bytes& subject, const Item& item, int64_t tag) {
+  const Subject& what = item.subject;
+  const Step step = what.is_entry() || what.is_record() ? *item.step : Step();
+  const std::optional<pb::Inode>* const record =
+      what.is_record() ? &owners_.at(what.owner).before : nullptr;
+  const bool was_shown = record != nullptr ? record->has_value() : item.before.has_value();
+  std::optional<pb::SavedItem> saved;
+  if (was_shown) {
+    KVFS_ASSIGN_OR_RETURN(const Cause::Cause cause, CauseOf(item));
+    saved = Saved(step);
+    saved->set_value(*item.before);
+    saved->set_cause(cause);
+    usage_.set_versions(usage_.versions() + (IsVersion(what, *saved) ? 1 : 0));
+    const bool loses_content = cause != Cause::NAMED && cause != Cause::ATTRIBUTES;
+    if (record != nullptr && S_ISREG((*record)->mode()) && loses_content) {
+      displaced_.push_back({step.id, what.owner, history::BornAt(**record)});
+    }
+  } else if (what.is_entry()) {
+    saved = Saved(step);
+    saved->set_was_absent(true);
+  }
+  changed_->at(subject).was_absent = !was_shown;
+  Put(RowKey(subject, tag), saved);
   return Status::Ok();
 }
 
 Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t tag) {
   assert(tag != kPresent && "a row belongs to a moment that was taken");
   const auto [changed, is_first] = changed_->try_emplace(subject);
-  changed->second.at = at_;
-  changed->second.author = change_.author;
-  changed->second.resumed_at = resumed_at_;
   if (item.subject.is_record() && !changed->second.was_absent) {
     KVFS_ASSIGN_OR_RETURN(const auto after, NewValue(item.stored));
     if (!IfShown(after).has_value()) {  // its chunks are dropped later, but are history from now on
@@ -243,31 +333,32 @@ Status BatchSaver::SaveVisible(const Bytes& subject, const Item& item, int64_t t
       usage_.set_bytes(usage_.bytes() + owner->before.value_or(pb::Inode()).allocated_bytes());
     }
   }
+  const auto note = [&](const Step& step) {
+    changed->second.at = at_;
+    changed->second.author = change_.author;
+    changed->second.resumed_at = resumed_at_;
+    changed->second.step = step.id;
+  };
   // A moment needs only the value before the first change, so further changes cost no row.
-  if (!is_first) {
-    if (changed->second.was_absent && item.stored.empty()) {  // it has come and gone
-      added_[RowKey(subject, tag)] = std::nullopt;
-      changed_->erase(changed);
+  const bool tells_steps_apart = IsNameOrFile(item.subject);
+  if (is_first) {
+    KVFS_RETURN_IF_ERROR(SaveFirst(subject, item, tag));
+  } else if (tells_steps_apart) {
+    KVFS_RETURN_IF_ERROR(SaveIfLater(subject, *item.step, tag));
+  }
+  note(*item.step);
+  for (const Step* const step : item.later_steps) {
+    if (tells_steps_apart) {
+      KVFS_RETURN_IF_ERROR(SaveIfLater(subject, *step, tag));
     }
-    return Status::Ok();
+    note(*step);
   }
-  std::optional<pb::SavedItem> saved;
-  const bool was_shown = item.subject.is_record()
-                             ? owners_.at(item.subject.owner).before.has_value()
-                             : item.before.has_value();
-  if (was_shown) {
-    KVFS_ASSIGN_OR_RETURN(const Cause::Cause cause, CauseOf(item));
-    saved = Saved();
-    saved->set_value(*item.before);
-    saved->set_cause(cause);
-    usage_.set_versions(usage_.versions() + (IsVersion(item.subject, *saved) ? 1 : 0));
+  // If another step has deleted it, the row stays, so that its undo can name what it lacks.
+  const bool has_come_and_gone = !is_first && changed->second.was_absent && item.stored.empty();
+  if (has_come_and_gone && !changed->second.has_later) {
+    added_[RowKey(subject, tag)] = std::nullopt;
+    changed_->erase(changed);
   }
-  changed->second.was_absent = !saved.has_value();
-  if (!saved.has_value() && item.subject.is_entry()) {
-    saved = Saved();
-    saved->set_was_absent(true);
-  }
-  Put(RowKey(subject, tag), saved);
   return Status::Ok();
 }
 
@@ -340,7 +431,6 @@ Status BatchSaver::Save(int64_t tag) {
   for (auto& [subject, item] : items_) {
     const auto owner = owners_.find(item.subject.owner);
     if (item.is_visible) {
-      KVFS_RETURN_IF_ERROR(SaveIfLater(subject, &item, tag));
       KVFS_RETURN_IF_ERROR(SaveVisible(subject, item, tag));
     } else if (owner != owners_.end() && !owner->second.is_shown()) {
       // A deleted file is taken apart later. Only the moments at which it had a name need that.

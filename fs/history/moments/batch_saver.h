@@ -5,7 +5,9 @@
 #include <map>
 #include <unordered_map>
 
+#include "fs/history/moments/recent_steps.h"
 #include "fs/history/moments/rows.h"
+#include "kvcore/model/handovers.h"
 
 namespace kvfs::fs::moments {
 
@@ -15,7 +17,9 @@ struct ChangedItem {
   int64_t at = 0;          // of the last change
   uint64_t author = 0;     // the same
   int64_t resumed_at = 0;  // the same
+  StepId step = 0;         // the same
   bool was_absent = false;
+  bool has_later = false;  // its row stands for several steps
 };
 using ChangedItems = std::unordered_map<Bytes, ChangedItem>;
 
@@ -25,10 +29,13 @@ class BatchSaver {
   BatchSaver(const Rows* rows, ChangedItems* changed, const replication::TreeChange* change,
              const Writes* batch, int64_t at, int64_t wall_at, int64_t resumed_at);
 
+  // Finds the step of each item. Call it first.
+  Status Attribute();
   // Whether the batch replaces a value that no moment has seen although it has rested.
   bool ReplacesRestedValue() const;
-  // Whether it changes a name or a file that another machine has changed since the latest moment.
-  bool ReplacesOthersValue() const;
+  // Whether it changes a name or a file that another machine or step has changed since the latest
+  // moment.
+  bool ReplacesOthersValue(replication::Handovers* handovers) const;
   // Returns whether the batch changes what programs see. Unless `is_exact`, an item in `changed`
   // counts without being read. The caller may take a moment before Save() only if `is_exact`.
   Result<bool> Examine(bool is_exact);
@@ -37,6 +44,11 @@ class BatchSaver {
   // Completes the batch, which must be the constructor's. Returns what the rows add.
   pb::MomentUsage Finish(Writes* batch);
 
+  // These two follow Save().
+  const std::vector<DisplacedFile>& displaced() const { return displaced_; }
+  // Whether a row stands for more steps than it can name.
+  bool merges_steps() const { return merges_steps_; }
+
  private:
   struct Item {
     Subject subject;
@@ -44,6 +56,8 @@ class BatchSaver {
     bool is_read = false;
     std::optional<Bytes> before{};
     bool is_visible = false;
+    const Step* step = nullptr;  // the first that has changed it
+    std::vector<const Step*> later_steps{};
   };
   // An inode's record around the batch, if it is shown.
   struct Owner {
@@ -54,12 +68,16 @@ class BatchSaver {
   };
 
   Status ReadBefore(Item* item) const;
+  // Returns the inode that the item is part of, or that it names.
+  Result<Ino> InodeOf(Item* item) const;
+  bool IsSameWork(const ChangedItem& changed, const Step& step) const;
   Result<const Owner*> OwnerOf(InodeRef ref);
   Result<bool> IsVisible(Item* item);
   bool ChangesEntriesOf(Ino directory) const;
   Result<pb::HistoryEntry::Cause> CauseOf(const Item& item);
-  // Adds the change to the item's row if an undo would not take it back together with the first.
-  Status SaveIfLater(const Bytes& subject, Item* item, int64_t tag);
+  // Adds a change to the item's row, unless an undo would take it back together with the last one.
+  Status SaveIfLater(const Bytes& subject, const Step& step, int64_t tag);
+  Status SaveFirst(const Bytes& subject, const Item& item, int64_t tag);
   Status SaveVisible(const Bytes& subject, const Item& item, int64_t tag);
   // Returns the tag of the last moment at which an inode that is not shown had a name, or 0.
   Result<int64_t> LastShown(InodeRef ref) const;
@@ -68,7 +86,7 @@ class BatchSaver {
                         const std::optional<pb::SavedItem>& saved, bool is_erased);
   Status SaveNewChunk(const client::ChunkDrop& chunk, int64_t tag);
   Status SaveDrop(const client::ChunkDrop& chunk, int64_t tag);
-  pb::SavedItem Saved() const;
+  pb::SavedItem Saved(const Step& step = {}) const;
   void Put(Bytes key, const std::optional<pb::SavedItem>& saved);
 
   const Rows* const rows_;
@@ -82,6 +100,8 @@ class BatchSaver {
   std::map<Bytes, bool> chunk_data_;  // whether the batch puts or deletes it, by key
   std::map<Bytes, std::optional<Bytes>> added_;
   pb::MomentUsage usage_;
+  std::vector<DisplacedFile> displaced_;
+  bool merges_steps_ = false;
 };
 
 }  // namespace kvfs::fs::moments

@@ -14,8 +14,8 @@ bool ContinuesGroup(const ChangeTime& latest, const ChangeTime& next,
                     std::span<const int64_t> marks) {
   assert(latest.tag <= next.tag);
   const bool has_paused =
-      next.begin - latest.end >= kGroupPauseMicros || next.resumed_at != latest.resumed_at;
-  const bool was_clock_set_back = latest.begin - next.begin >= kGroupPauseMicros;
+      next.begin - latest.end >= kStepPauseMicros || next.resumed_at != latest.resumed_at;
+  const bool was_clock_set_back = latest.begin - next.begin >= kStepPauseMicros;
   const auto mark = std::ranges::upper_bound(marks, latest.tag);
   const bool crosses_mark = next.author == 0 && mark != marks.end() && *mark <= next.tag;
   return !has_paused && !was_clock_set_back && !crosses_mark;
@@ -25,7 +25,7 @@ bool ContinuesGroup(const ChangeTime& latest, const ChangeTime& next,
 
 bool AuthorPauses::EndsPause(uint64_t author, int64_t made_at) const {
   const auto work = work_.find(author);
-  return work == work_.end() || std::abs(made_at - work->second.latest_at) >= kGroupPauseMicros;
+  return work == work_.end() || std::abs(made_at - work->second.latest_at) >= kStepPauseMicros;
 }
 
 int64_t AuthorPauses::ResumedAt(uint64_t author, int64_t made_at) const {

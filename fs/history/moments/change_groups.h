@@ -1,4 +1,4 @@
-// Groups changes as a person sees them: what one machine did without a pause. Pure.
+// Groups the changes whose step is not known: what one machine did without a pause. Pure.
 #pragma once
 
 #include <cstddef>
@@ -7,9 +7,9 @@
 #include <span>
 #include <vector>
 
-namespace kvfs::fs::moments {
+#include "kvcore/base/step.h"
 
-inline constexpr int64_t kGroupPauseMicros = 2'000'000;
+namespace kvfs::fs::moments {
 
 struct ChangeTime {
   uint64_t author = 0;  // 0: this machine

@@ -29,23 +29,33 @@ class ChangeScanner {
       const int64_t begin = origin.wall_until != 0
                                 ? origin.wall_until
                                 : moment.wall_since() + moment.until() - moment.since();
+      if (origin.step.id != 0) {
+        steps_.try_emplace(origin.step.id, origin.step);
+      }
       return Change{.time = {.author = origin.author,
                              .tag = moment.tag(),
                              .begin = begin,
                              .end = begin,
                              .resumed_at = origin.resumed_at},
-                    .row_tag = row.tag};
+                    .row_tag = row.tag,
+                    .step = origin.step.id,
+                    .cause = row.saved.has_value() ? row.saved->cause() : pb::HistoryEntry::NAMED,
+                    .is_later = &origin != &row.first};
     };
     const auto add = subject.is_entry() ? &ChangeScanner::AddName : &ChangeScanner::AddInode;
     KVFS_RETURN_IF_ERROR((this->*add)(subject, row, change_from(row.first)));
-    if (!row.later.has_value()) {
-      return Status::Ok();
-    }
     const bool is_of_new_file = subject.is_record() && !row.saved.has_value();
-    return is_of_new_file ? AddSaveOfNewFile(subject, change_from(*row.later))
-                          : (this->*add)(subject, row, change_from(*row.later));
+    for (const Origin& later : row.later) {
+      if (is_of_new_file) {
+        KVFS_RETURN_IF_ERROR(AddSaveOfNewFile(subject, change_from(later)));
+      } else {
+        KVFS_RETURN_IF_ERROR((this->*add)(subject, row, change_from(later)));
+      }
+    }
+    return Status::Ok();
   }
 
+  std::unordered_map<StepId, Step>& steps() { return steps_; }
   std::deque<Change>& changes() { return changes_; }
 
  private:
@@ -77,9 +87,10 @@ class ChangeScanner {
     }
     change.before = {.ino = subject.owner, .home = subject.home};
     KVFS_ASSIGN_OR_RETURN(const pb::Inode before, DecodeInode(row.saved->value()));
-    if (row.saved->cause() == pb::HistoryEntry::NAMED) {  // a write may have followed
+    if (row.saved->cause() == pb::HistoryEntry::NAMED) {  // a write or a chmod may have followed
       KVFS_ASSIGN_OR_RETURN(const auto after, RecordAfter(*rows_, change));
-      if (!after.has_value() || HaveSameContent(before, *after)) {
+      if (!after.has_value() ||
+          (HaveSameContent(before, *after) && before.owner_set_at() == after->owner_set_at())) {
         return Status::Ok();
       }
     }
@@ -118,6 +129,7 @@ class ChangeScanner {
   const Rows* const rows_;
   const std::span<const pb::Moment> moments_;
   std::deque<Change> changes_;
+  std::unordered_map<StepId, Step> steps_;
 };
 
 // Changes are large, so each is moved only once.
@@ -155,7 +167,7 @@ void FindSources(std::vector<Change>* changes) {
 
 }  // namespace
 
-Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Moment> moments) {
+Result<ScannedChanges> ScanChanges(const Rows& rows, std::span<const pb::Moment> moments) {
   ChangeScanner scanner(&rows, moments);
   const Rows::Visitor visit = [&](ByteView key, const std::vector<Row>& saved) -> Result<bool> {
     const Subject subject = ParseSubject(key);
@@ -169,7 +181,7 @@ Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Mo
   KVFS_RETURN_IF_ERROR(rows.VisitItems(visit));
   std::vector<Change> changes = SortChanges(std::move(scanner.changes()));
   FindSources(&changes);
-  return changes;
+  return ScannedChanges{.changes = std::move(changes), .steps = std::move(scanner.steps())};
 }
 
 Result<std::optional<pb::Inode>> RecordAfter(const Rows& rows, const Change& change) {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <unordered_map>
 #include <vector>
 
 #include "fs/history/moments/change_groups.h"
@@ -23,6 +24,9 @@ struct Place {
 struct Change {
   ChangeTime time{};
   int64_t row_tag = 0;
+  StepId step = 0;
+  pb::HistoryEntry::Cause cause = pb::HistoryEntry::NAMED;
+  bool is_later = false;  // the row has the value before another step's change
   Place place{};
   std::optional<uint64_t> name_hash{};  // if it is the name that has changed
   InodeRef before{};                    // what the name led to; ino 0: it is new
@@ -30,9 +34,12 @@ struct Change {
   std::optional<size_t> source{};  // the index of the change that has moved an inode to this name
 };
 
-// Returns the changes that follow the first of `moments`, ordered by tag and begin. Their ends
-// equal their begins.
-Result<std::vector<Change>> ScanChanges(const Rows& rows, std::span<const pb::Moment> moments);
+struct ScannedChanges {
+  std::vector<Change> changes;  // ordered by tag and begin; their ends equal their begins
+  std::unordered_map<StepId, Step> steps;
+};
+// Returns the changes that follow the first of `moments`.
+Result<ScannedChanges> ScanChanges(const Rows& rows, std::span<const pb::Moment> moments);
 
 // Returns what the name led to after the change, if anything.
 Result<std::optional<pb::Inode>> RecordAfter(const Rows& rows, const Change& change);

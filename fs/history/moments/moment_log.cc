@@ -129,7 +129,7 @@ Status MomentLog::ReadSettingLocked(bool is_switch, bool is_own) {
 // ---- Changes ----
 
 // Whether the present state gets a moment before the change (doc/design/history.md).
-bool MomentLog::IsDue(int64_t at, bool merges, bool ends_pause, const BatchSaver& saver) const {
+bool MomentLog::IsDue(int64_t at, bool merges, bool ends_pause, const BatchSaver& saver) {
   // This machine's side of a conflict must stay available as a whole.
   if (merges) {
     return true;
@@ -146,13 +146,38 @@ bool MomentLog::IsDue(int64_t at, bool merges, bool ends_pause, const BatchSaver
   if (at - moments_.rbegin()->first >= kBusyMicros) {
     return true;
   }
-  // Otherwise one row would stand for the changes of two machines, and an undo would take back
-  // both.
-  if (saver.ReplacesOthersValue()) {
+  // Otherwise one row would stand for the changes of two steps, and an undo would take back both.
+  if (saver.ReplacesOthersValue(&handovers_)) {
     return true;
   }
   // Otherwise a log that is written without a pause would hide all other saves.
   return saver.ReplacesRestedValue();
+}
+
+bool MomentLog::BeginsStep(const replication::TreeChange& change) const {
+  const auto is_new = [this](const Step& step) {
+    return step.id != 0 && !recent_steps_.Has(step.id);
+  };
+  return is_new(change.step) ||
+         std::ranges::any_of(change.shares, is_new, &replication::StepShare::step);
+}
+
+void MomentLog::NoteSteps(const replication::TreeChange& change, const BatchSaver& saver,
+                          int64_t now) {
+  const auto note = [&](const Step& step) {
+    if (step.id != 0) {
+      recent_steps_.NoteChange(step, change.author, made_at_, now);
+    }
+  };
+  note(change.step);
+  std::ranges::for_each(change.shares, note, &replication::StepShare::step);
+  for (const DisplacedFile& file : saver.displaced()) {
+    recent_steps_.NoteDisplaced(file);
+  }
+  if (saver.merges_steps() && !moments_.rbegin()->second.has_merged_steps()) {
+    moments_.rbegin()->second.set_has_merged_steps(true);
+    unsaved_.insert(moments_.rbegin()->first);
+  }
 }
 
 pb::Moment& MomentLog::Take(int64_t at) {
@@ -184,10 +209,11 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
                           const replication::TreeChange& change, Applied* applied) {
   const int64_t now = clock_.Now();
   const bool is_foreign = change.author != 0;
-  // An own change counts from when it was made, but no earlier than the states before it, so that
-  // the moments stay in order.
-  const int64_t at = std::max({is_foreign ? now : now - change.age_micros, state_.present().since(),
-                               moments_.empty() ? 0 : moments_.rbegin()->second.until()});
+  // An own change counts from when it was made, but later than the states before it, so that each
+  // of those has a time that names it.
+  const int64_t at =
+      std::max({is_foreign ? now : now - change.age_micros, state_.present().since() + 1,
+                moments_.empty() ? 0 : moments_.rbegin()->second.until()});
   const int64_t wall_at = clock_.Wall() - (now - at);
   if (!change.continues) {
     made_at_ = clock_.Wall() - change.age_micros;
@@ -196,10 +222,12 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
   const bool merges = is_foreign && has_own_change_ && at - foreign_at_ >= kRestMicros;
   BatchSaver saver(rows_, &changed_, &change, &writes, at, wall_at,
                    is_foreign ? pauses_.ResumedAt(change.author, made_at_) : 0);
+  KVFS_RETURN_IF_ERROR(saver.Attribute());
   is_unfinished_ = change.continues;
-  const bool is_due = is_current_ || !knows_changes_ || changed_.size() >= kMaxChangedItems ||
-                      change.is_unfinished ||
-                      (!change.follows_at_once && IsDue(at, merges, ends_pause, saver));
+  const bool is_due =
+      is_current_ || !knows_changes_ || changed_.size() >= kMaxChangedItems ||
+      change.is_unfinished ||
+      (!change.follows_at_once && (IsDue(at, merges, ends_pause, saver) || BeginsStep(change)));
   // Within a burst, a guess saves reads. After one, it would let a background job end the pause.
   const bool is_in_burst = at - state_.present().since() < kBurstMicros;
   KVFS_ASSIGN_OR_RETURN(const bool is_visible, saver.Examine(is_due || !is_in_burst));
@@ -223,6 +251,9 @@ Status MomentLog::ApplyOn(Writes writes, const replication::ApplyOptions& option
     const pb::MomentUsage added = saver.Finish(&writes);
     AddUsage(added, moments_.rbegin()->second.mutable_usage());
     applied->has_grown |= added.content_bytes() > 0;
+  }
+  if (is_visible) {
+    NoteSteps(change, saver, now);
   }
   KVFS_RETURN_IF_ERROR(NoteOtherItems(&writes, change, applied));
   if (!unsaved_.empty() || (is_visible && now - state_.now() >= kSaveStateMicros)) {
@@ -351,6 +382,11 @@ bool MomentLog::Has(int64_t tag) const {
   return tag == kPresent || moments_.contains(tag);
 }
 
+std::vector<pb::RecentStep> MomentLog::ListRecentSteps() const {
+  const std::lock_guard lock(mutex_);
+  return recent_steps_.List(clock_.Now());
+}
+
 pb::MomentUsage MomentLog::Usage() const {
   const std::lock_guard lock(mutex_);
   pb::MomentUsage sum;
@@ -379,6 +415,8 @@ void MomentLog::DropLocked(const std::vector<int64_t>& tags) {
     state_.set_garbage_bytes(state_.garbage_bytes() + found->second.usage().bytes() + 1);
     if (found != moments_.begin()) {  // which may see its rows, until the sweep knows
       AddUsage(found->second.usage(), std::prev(found)->second.mutable_usage());
+      std::prev(found)->second.set_has_merged_steps(true);
+      unsaved_.insert(std::prev(found)->first);
     }
     moments_.erase(found);
     unsaved_.insert(tag);

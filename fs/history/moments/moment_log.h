@@ -45,6 +45,7 @@ class MomentLog {
   // Returns the moments, the oldest first, and then the present with the tag kPresent.
   std::vector<pb::Moment> List() const;
   bool Has(int64_t tag) const;
+  std::vector<pb::RecentStep> ListRecentSteps() const;
   pb::MomentUsage Usage() const;
   uint64_t garbage_bytes() const;
 
@@ -61,7 +62,9 @@ class MomentLog {
 
  private:
   // All of these require mutex_.
-  bool IsDue(int64_t at, bool merges, bool ends_pause, const BatchSaver& saver) const;
+  bool IsDue(int64_t at, bool merges, bool ends_pause, const BatchSaver& saver);
+  bool BeginsStep(const replication::TreeChange& change) const;
+  void NoteSteps(const replication::TreeChange& change, const BatchSaver& saver, int64_t now);
   pb::Moment& Take(int64_t at);
   Status ApplyOn(Writes writes, const replication::ApplyOptions& options,
                  const replication::TreeChange& change, Applied* applied);
@@ -89,6 +92,8 @@ class MomentLog {
   int64_t last_tag_ = 0;
   ChangedItems changed_;
   AuthorPauses pauses_;
+  RecentSteps recent_steps_;
+  replication::Handovers handovers_;
   int64_t made_at_ = 0;          // of the latest change, by its author's clock
   bool is_current_ = false;      // the latest moment equals the present
   bool knows_changes_ = false;   // `changed_` has all that differs from it

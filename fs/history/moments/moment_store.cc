@@ -3,9 +3,11 @@
 #include <algorithm>
 
 #include "fs/history/moments/changed_directories.h"
+#include "fs/history/moments/largest_versions.h"
 #include "fs/history/moments/purge_orders.h"
-#include "fs/history/moments/recent_changes.h"
 #include "fs/history/moments/schedule.h"
+#include "fs/history/moments/step_listing.h"
+#include "fs/history/moments/undo_planner.h"
 #include "fs/history/moments/versions.h"
 
 namespace kvfs::fs::moments {
@@ -83,12 +85,13 @@ Status MomentStore::Read(const pb::MomentRequest::Read& request, pb::MomentReply
     return Status::InvalidArgument("invalid request for history: no moment");
   }
   for (const pb::MomentRequest::Read::Key& key : request.keys()) {
+    const int64_t key_tag = key.tag() > 0 ? key.tag() : tag;
     if (request.limit() != 0) {
       KVFS_RETURN_IF_ERROR(
-          rows_.ScanAt(key.home(), key.ck(), request.end(), request.limit(), tag, reply));
+          rows_.ScanAt(key.home(), key.ck(), request.end(), request.limit(), key_tag, reply));
       break;
     }
-    KVFS_ASSIGN_OR_RETURN(auto value, rows_.At(key.home(), key.ck(), tag));
+    KVFS_ASSIGN_OR_RETURN(auto value, rows_.At(key.home(), key.ck(), key_tag));
     pb::MomentReply::Item* const item = reply->add_items();
     item->set_ck(key.ck());
     if (value.has_value()) {
@@ -97,16 +100,25 @@ Status MomentStore::Read(const pb::MomentRequest::Read& request, pb::MomentReply
   }
   // Afterwards, so that nothing that was read can have been missing.
   const uint64_t sweep = request.view().sweep();
-  const bool is_intact = sweep != 0 ? sweep == collector_.sweep() + 1 : log_.Has(tag);
+  const auto has_moment = [this](const pb::MomentRequest::Read::Key& key) {
+    return key.tag() == 0 || log_.Has(key.tag());
+  };
+  const bool is_intact = (sweep != 0 ? sweep == collector_.sweep() + 1 : log_.Has(tag)) &&
+                         std::ranges::all_of(request.keys(), has_moment);
   return is_intact ? Status::Ok() : Status::Unavailable("that moment has just left the history");
 }
 
 Status MomentStore::AnswerAboutChanges(const pb::MomentRequest& request, pb::MomentReply* reply) {
   if (request.has_changes()) {
-    return RecentChanges(&rows_, &log_, request.changes().path()).List(request.changes(), reply);
+    StepIndex index(&rows_, log_.List(), request.changes().filter());
+    KVFS_RETURN_IF_ERROR(index.Load());
+    if (request.changes().max_created() > 0) {
+      return ListCreated(&index, request.changes().max_created(), reply);
+    }
+    return ListSteps(&index, request.changes(), log_.ListRecentSteps(), reply);
   }
   if (request.has_undo()) {
-    return RecentChanges(&rows_, &log_, request.undo().path()).PlanUndo(request.undo(), reply);
+    return PlanUndo(&rows_, &log_, request.undo(), reply);
   }
   return ListLargestVersions(rows_, request.largest(), reply);
 }
@@ -116,7 +128,9 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joine
   using Request = pb::MomentRequest;
   if (request->has_read()) {
     // A new member must not read what was deleted before it joined.
-    if (joined != 0 && !WasShownSince(request->read().view().tag(), joined)) {
+    const auto has_own_tag = [](const Request::Read::Key& key) { return key.tag() != 0; };
+    if (joined != 0 && (!WasShownSince(request->read().view().tag(), joined) ||
+                        std::ranges::any_of(request->read().keys(), has_own_tag))) {
       co_return Status::NotFound("that moment is from before the asking machine joined");
     }
     co_return Read(request->read(), reply);
@@ -141,9 +155,16 @@ Task<Status> MomentStore::Answer(const pb::MomentRequest* request, int64_t joine
     reply->set_is_freeing(is_freeing);
     co_return Status::Ok();
   }
-  if (request->has_changes() || request->has_undo() || request->has_largest()) {
+  if (request->has_changes() || request->has_undo() || request->has_largest() ||
+      request->recent()) {
     if (joined != 0) {  // the answers would reach back to before it joined
       co_return Status::InvalidArgument("invalid request for history: only for the own machine");
+    }
+    if (request->recent()) {
+      for (pb::RecentStep& step : log_.ListRecentSteps()) {
+        *reply->add_recent() = std::move(step);
+      }
+      co_return Status::Ok();
     }
     KVFS_CO_ASSIGN_OR_RETURN(const auto guard, co_await collector_.Settle());
     co_return AnswerAboutChanges(*request, reply);
@@ -193,6 +214,7 @@ bool MomentStore::IsChange(ByteView request) const {
     case Request::kList:
     case Request::kChanges:
     case Request::kLargest:
+    case Request::kRecent:
       return false;
     case Request::kChoose:
       return parsed.choose().protects();

@@ -12,22 +12,6 @@
 namespace kvfs::fs::moments {
 namespace {
 
-// Removes the first conflict mark from `begin` on. Returns nullopt if there is none.
-std::optional<Bytes> WithoutConflictMark(ByteView text, size_t begin) {
-  for (size_t at = text.find('.', begin); at != ByteView::npos; at = text.find('.', at + 1)) {
-    if (const std::optional<ByteView> mark = LeadingConflictMark(text.substr(at))) {
-      return Bytes(text).erase(at, mark->size());
-    }
-  }
-  return std::nullopt;
-}
-
-// Whether one machine has made both between the same two moments, and without a pause.
-bool AreSimultaneous(const Change& a, const Change& b) {
-  return a.row_tag == b.row_tag && a.time.author == b.time.author &&
-         a.time.resumed_at == b.time.resumed_at;
-}
-
 // Whether two names of one file still share a file after their changes. That holds for a write,
 // and for an undo, which replaces the file under each name.
 Result<bool> StayLinked(const Rows& rows, const Change& a, const Change& b) {
@@ -37,23 +21,14 @@ Result<bool> StayLinked(const Rows& rows, const Change& a, const Change& b) {
   return after_a.has_value() && after_b.has_value() && after_a->ino() == after_b->ino();
 }
 
-// A resolve and an undo begin by marking a moment.
-bool FollowsMark(std::span<const pb::Moment> moments, const Change& change) {
-  const auto moment = std::ranges::lower_bound(moments, change.time.tag, {}, &pb::Moment::tag);
-  assert(moment != moments.end() && "a change has the tag of a moment");
-  return change.time.author == 0 && moment->wall_mark() != 0;
-}
-
 // If the change makes or deletes a conflict copy, returns what else a resolve may have changed: the
 // copy's inode, and the original.
-std::vector<Place> PlacesOfResolve(std::span<const pb::Moment> moments, const Change& change) {
+std::vector<Place> PlacesOfResolve(const Change& change) {
   std::vector<Place> places;
   const std::optional<Bytes> original = WithoutConflictMark(change.place.name, 0);
   if (original.has_value() && change.name_hash.has_value()) {
     places.push_back(change.place);
-    if (FollowsMark(moments, change)) {
-      places.push_back({.directory = change.place.directory, .name = *original});
-    }
+    places.push_back({.directory = change.place.directory, .name = *original});
   }
   return places;
 }
@@ -75,48 +50,42 @@ Result<bool> IsResolveOrItsUndo(const Rows& rows, const Change& change) {
   return is_deletion || is_made_here;
 }
 
-Result<std::vector<size_t>> WithRelatedChanges(const Rows& rows,
-                                               std::span<const pb::Moment> moments,
-                                               std::span<const Change> changes,
-                                               std::span<const size_t> group) {
-  assert(!group.empty() && std::ranges::is_sorted(group));
-  const int64_t first_tag = changes[group.front()].time.tag;
-  const int64_t last_tag = changes[group.back()].time.tag;
-  std::map<Ino, std::vector<size_t>> others_by_file;
-  std::map<Place, std::vector<size_t>> others_by_place;
-  for (size_t i = 0; i < changes.size(); ++i) {
+Result<std::vector<size_t>> WithRelatedChanges(const Rows& rows, std::span<const Change> changes,
+                                               std::span<const size_t> step,
+                                               std::span<const size_t> wanted) {
+  assert(std::ranges::is_sorted(wanted));
+  std::multimap<Ino, size_t> others_by_file;
+  std::multimap<Place, size_t> others_by_place;
+  for (const size_t i : step) {
     const Change& other = changes[i];
-    if (other.time.tag < first_tag || other.time.tag > last_tag ||
-        std::ranges::binary_search(group, i)) {
-      continue;
-    }
-    others_by_place[other.place].push_back(i);
-    if (other.before.ino != other.before.home) {  // else it is new, or a directory
-      others_by_file[other.before.ino].push_back(i);
+    if (!std::ranges::binary_search(wanted, i)) {
+      others_by_place.emplace(other.place, i);
+      if (other.before.ino != other.before.home) {  // else it is new, or a directory
+        others_by_file.emplace(other.before.ino, i);
+      }
     }
   }
 
   std::set<size_t> related;
-  for (const size_t i : group) {
+  for (const size_t i : wanted) {
     const Change& change = changes[i];
-    for (const size_t link : others_by_file[change.before.ino]) {
-      if (!related.contains(link) && AreSimultaneous(change, changes[link])) {
-        KVFS_ASSIGN_OR_RETURN(const bool stay_linked, StayLinked(rows, change, changes[link]));
+    for (auto [link, end] = others_by_file.equal_range(change.before.ino); link != end; ++link) {
+      const Change& other = changes[link->second];
+      if (!related.contains(link->second) && other.row_tag == change.row_tag) {
+        KVFS_ASSIGN_OR_RETURN(const bool stay_linked, StayLinked(rows, change, other));
         if (stay_linked) {
-          related.insert(link);
+          related.insert(link->second);
         }
       }
     }
-    for (const Place& place : PlacesOfResolve(moments, change)) {
-      for (const size_t other : others_by_place[place]) {
-        if (AreSimultaneous(change, changes[other])) {
-          related.insert(other);
-        }
+    for (const Place& place : PlacesOfResolve(change)) {
+      for (auto [other, end] = others_by_place.equal_range(place); other != end; ++other) {
+        related.insert(other->second);
       }
     }
   }
-  std::vector<size_t> all(group.size() + related.size());
-  std::ranges::merge(group, related, all.begin());
+  std::vector<size_t> all(wanted.size() + related.size());
+  std::ranges::merge(wanted, related, all.begin());
   return all;
 }
 

@@ -16,12 +16,11 @@ bool IsInConflictCopy(ByteView path, ByteView original);
 // that. The copy's arrival and its edits are not.
 Result<bool> IsResolveOrItsUndo(const Rows& rows, const Change& change);
 
-// Returns `group` with the same changes at the other hard links of its files, and with what a
-// resolve has done to the originals of its conflict copies. Both lists are ascending indexes into
-// `changes`.
-Result<std::vector<size_t>> WithRelatedChanges(const Rows& rows,
-                                               std::span<const pb::Moment> moments,
-                                               std::span<const Change> changes,
-                                               std::span<const size_t> group);
+// Returns `wanted` with the changes of its `step` at the other hard links of its files, and with
+// what a resolve has done to the originals of its conflict copies. All lists are ascending indexes
+// into `changes`.
+Result<std::vector<size_t>> WithRelatedChanges(const Rows& rows, std::span<const Change> changes,
+                                               std::span<const size_t> step,
+                                               std::span<const size_t> wanted);
 
 }  // namespace kvfs::fs::moments

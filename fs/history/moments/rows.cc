@@ -65,15 +65,19 @@ Result<std::optional<Bytes>> ValueOfRow(ByteView stored) {
 
 Origin OriginOf(const pb::SavedItem& saved) {
   return {
-      .wall_until = saved.wall_until(), .author = saved.author(), .resumed_at = saved.resumed_at()};
+      .wall_until = saved.wall_until(),
+      .author = saved.author(),
+      .resumed_at = saved.resumed_at(),
+      .step = {
+          .id = saved.step(), .undoes = saved.undoes(), .program = ProgramLabel(saved.program())}};
 }
 
 Status LoadRow(ByteView stored, Row* row) {
   KVFS_RETURN_IF_ERROR(ParseSaved(stored, &row->saved));
   if (row->saved.has_value()) {
     row->first = OriginOf(*row->saved);
-    if (row->saved->has_later()) {
-      row->later = OriginOf(row->saved->later());
+    for (const pb::SavedItem& later : row->saved->later()) {
+      row->later.push_back(OriginOf(later));
     }
     if (row->saved->was_absent()) {
       row->saved.reset();

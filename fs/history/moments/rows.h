@@ -14,6 +14,7 @@
 #include "fs/history/moments/moments.pb.h"
 #include "fs/model/inode_store.h"
 #include "fs/model/keys.h"
+#include "kvcore/base/step.h"
 #include "kvcore/model/tree_history.h"
 
 namespace kvfs::fs::moments {
@@ -65,6 +66,7 @@ struct Origin {
   int64_t wall_until = 0;  // 0 if it is not known
   uint64_t author = 0;
   int64_t resumed_at = 0;
+  Step step{};
 };
 
 struct Row {
@@ -74,7 +76,7 @@ struct Row {
   std::optional<pb::SavedItem> saved{};
   // These two are also known for an entry that did not exist.
   Origin first{};
-  std::optional<Origin> later{};
+  std::vector<Origin> later{};
 };
 // Whether a listing shows the row. A deletion is the row of an entry, and not of the record too.
 bool IsVersion(const Subject& subject, const pb::SavedItem& saved);

@@ -17,7 +17,7 @@ struct Candidate {
 using Candidates = std::map<std::pair<Ino, Bytes>, Candidate>;  // by directory and name
 
 // Adds the file, and those beside it that a program which uses it would have open.
-void AddCandidates(const RewindStep& step, Candidates* candidates) {
+void AddCandidates(const RewindAction& step, Candidates* candidates) {
   const size_t slash = step.path.rfind('/') + 1;
   const Bytes name = step.path.substr(slash);
   const auto add = [&](const Bytes& other) -> Candidate& {
@@ -43,26 +43,8 @@ Task<FsResult<bool>> IsSqliteDatabase(const Parts* parts, InodeRef ref) {
   co_return file.source.record.has_family() || (head.ok() && sqlite::IsDatabase(*head));
 }
 
-}  // namespace
-
-Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, RewindRequest request,
-                                                       const Past* past, std::set<Bytes>* changed) {
-  Candidates candidates;
-  request.is_dry_run = true;
-  request.report = [&](const RewindStep& step) {
-    if (step.kind == RewindStep::Kind::kRestored || step.kind == RewindStep::Kind::kRemoved) {
-      Bytes above = step.path.substr(0, step.path.rfind('/'));
-      while (!above.empty() && changed->insert(above).second) {
-        above.resize(above.rfind('/'));
-      }
-    }
-    if (step.displaced != nullptr && S_ISREG(step.displaced->record.mode())) {
-      AddCandidates(step, &candidates);
-    }
-  };
-  Rewinder rewinder(parts, &request, past);
-  const Errno planned = co_await rewinder.Run();
-  KVFS_CO_RETURN_IF_ERROR(planned);
+Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, bool is_undo,
+                                                       Candidates candidates) {
   for (auto& [place, file] : candidates) {
     if (!file.ref.has_value()) {
       KVFS_CO_ASSIGN_OR_RETURN(const auto found, co_await FindPresent(parts->client, parts->names,
@@ -75,7 +57,6 @@ Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, Rewin
     // A program that has a database open would go on with files of two different times.
     if (parts->files->IsOpen(file.ref->ino)) {
       // What a program goes on writing to a replaced file is lost. Only a rewind accepts that.
-      const bool is_undo = past->selection != nullptr;
       if (is_undo && parts->is_open_for_writing(file.ref->ino)) {
         co_return std::optional(FileInUse{file.path});
       }
@@ -90,6 +71,32 @@ Task<FsResult<std::optional<FileInUse>>> FindFileInUse(const Parts* parts, Rewin
     }
   }
   co_return std::optional<FileInUse>();
+}
+
+}  // namespace
+
+Task<FsResult<Survey>> SurveyRewind(const Parts* parts, RewindRequest request, const Past* past) {
+  Survey survey;
+  Candidates candidates;
+  request.is_dry_run = true;
+  request.report = [&](const RewindAction& action) {
+    if (action.kind == RewindAction::Kind::kRestored ||
+        action.kind == RewindAction::Kind::kRemoved) {
+      Bytes above = action.path.substr(0, action.path.rfind('/'));
+      while (!above.empty() && survey.changed.insert(above).second) {
+        above.resize(above.rfind('/'));
+      }
+    }
+    if (action.displaced != nullptr && S_ISREG(action.displaced->record.mode())) {
+      AddCandidates(action, &candidates);
+    }
+    survey.is_outdated |= action.error == kNotConfirmed;
+  };
+  Rewinder rewinder(parts, &request, past);
+  KVFS_CO_RETURN_IF_ERROR(co_await rewinder.Run());
+  KVFS_CO_ASSIGN_OR_RETURN(survey.in_use, co_await FindFileInUse(parts, past->selection != nullptr,
+                                                                 std::move(candidates)));
+  co_return survey;
 }
 
 }  // namespace kvfs::fs::history

@@ -121,11 +121,11 @@ Task<Errno> GroupRestorer::Restore(InodeRef directory) {
                         .before_merge = true,
                         .to = path,
                         .is_dry_run = true};
-  request.report = [&](const RewindStep& step) {
+  request.report = [&](const RewindAction& step) {
     const Bytes below = step.path.substr(std::min(step.path.size(), path.size() + 1));
     entries.insert(below.substr(0, below.find('/')));
-    has_last_write |= step.path == last.path && step.kind == RewindStep::Kind::kUnchanged;
-    missing += step.kind == RewindStep::Kind::kRestored ? 1 : 0;
+    has_last_write |= step.path == last.path && step.kind == RewindAction::Kind::kUnchanged;
+    missing += step.kind == RewindAction::Kind::kRestored ? 1 : 0;
   };
   for (const DirEntry& entry : remains) {  // an empty directory that exists has no step
     entries.insert(entry.name);
@@ -140,8 +140,8 @@ Task<Errno> GroupRestorer::Restore(InodeRef directory) {
   }
   Errno failed;
   request.is_dry_run = false;
-  request.report = [&failed](const RewindStep& step) {
-    if (step.kind == RewindStep::Kind::kFailed && step.error != Errno(EEXIST)) {
+  request.report = [&failed](const RewindAction& step) {
+    if (step.kind == RewindAction::Kind::kFailed && step.error != Errno(EEXIST)) {
       failed = step.error;
     }
   };

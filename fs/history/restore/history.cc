@@ -260,18 +260,6 @@ Task<FsResult<History::Listing>> History::List(Bytes path, Credentials reader, s
   co_return listing;
 }
 
-Task<FsResult<pb::MomentReply>> History::Changes(Bytes path, Credentials reader,
-                                                 uint32_t max_groups, uint32_t max_created) {
-  if (!parts_.recorder->uses_moments()) {
-    co_return pb::MomentReply();
-  }
-  pb::MomentRequest request;
-  *request.mutable_changes()->mutable_path() = MomentPathOf(*parts_.client, path, reader);
-  request.mutable_changes()->set_max_groups(max_groups);
-  request.mutable_changes()->set_max_created(max_created);
-  co_return co_await AskMoments(parts_.client, 0, &request);
-}
-
 Task<FsResult<pb::MomentReply>> History::Largest(Credentials reader, uint32_t limit) {
   if (!parts_.recorder->uses_moments()) {
     co_return pb::MomentReply();
@@ -390,6 +378,25 @@ Task<FsResult<History::Piece>> History::Read(const RewindRequest* request, uint6
   co_return Piece{std::move(bytes), file.since, file.is_exact};
 }
 
+Task<FsResult<History::Location>> History::Locate(RewindRequest request) {
+  request.to = request.path;  // as in Browse()
+  KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(&request, /*protects=*/true));
+  if (open.past.at.has_value()) {
+    co_return Errno(EOPNOTSUPP);
+  }
+  PastTree tree(open.past, request.reader);
+  const std::vector<Bytes> names = SplitPath(request.path);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto chain, co_await tree.Resolve(names));
+  if (chain.size() <= names.size()) {
+    co_return Errno(ENOENT);
+  }
+  co_return Location{.node = open.chosen.node(),
+                     .view = open.chosen.view(),
+                     .ref = chain.back().source.ref,
+                     .shown_since = open.chosen.wall_since(),
+                     .shown_until = open.chosen.wall_until()};
+}
+
 Task<FsResult<int64_t>> History::MarkPresent() {
   // A whole millisecond is short to type.
   int64_t mark = (parts_.recorder->Now() / 1000 + 1) * 1000;
@@ -414,13 +421,13 @@ Task<FsResult<int64_t>> History::HoldPresent() {
   co_return held.view().tag();
 }
 
-Task<Errno> History::BeginRewind(bool is_dry_run, Rewound* outcome) {
+Task<Errno> History::BeginRewind(const RewindRequest* request, Rewound* outcome) {
   // History sees only what is committed, and the undo must have the buffered writes too.
   const Errno published = co_await parts_.files->PublishAll();
   KVFS_CO_RETURN_IF_ERROR(published);
   outcome->began = WallMicros(parts_.env.clock);
   // The present gets a moment first, so that the rewind can itself be undone.
-  if (!is_dry_run) {
+  if (!request->is_dry_run || request->marks_plan) {
     KVFS_CO_ASSIGN_OR_RETURN(outcome->began, co_await MarkPresent());
   }
   co_return Errno();
@@ -431,72 +438,39 @@ Task<Errno> History::Rewind(const RewindRequest* request, Rewound* outcome) {
     const Errno ended = co_await EndHoldsUnder(&parts_, request->path);
     KVFS_CO_RETURN_IF_ERROR(ended);
   }
-  const Errno begun = co_await BeginRewind(request->is_dry_run, outcome);
+  const Errno begun = co_await BeginRewind(request, outcome);
   KVFS_CO_RETURN_IF_ERROR(begun);
   KVFS_CO_ASSIGN_OR_RETURN(const OpenPast open, co_await Open(request, !request->is_dry_run));
   outcome->shown_since = open.chosen.wall_since();
   outcome->shown_until = open.chosen.wall_until();
-  co_return co_await RewindTo(&open.past, request, !request->to.has_value(), outcome);
+  co_return co_await RewindTo(open.past, request, outcome);
 }
 
-Task<Errno> History::Undo(RewindRequest request, const pb::ChangeGroup* group, Rewound* outcome) {
-  // The check walks all paths, which the plan of a large undo has no time for.
-  constexpr int kMaxPathsCheckedInPlan = 500;
-  const Errno begun = co_await BeginRewind(request.is_dry_run, outcome);
-  KVFS_CO_RETURN_IF_ERROR(begun);
-  pb::MomentRequest question;
-  *question.mutable_undo()->mutable_path() =
-      MomentPathOf(*parts_.client, request.path, request.reader);
-  if (group != nullptr) {
-    *question.mutable_undo()->mutable_group() = *group;
+Task<Errno> History::RewindTo(Past past, const RewindRequest* request, Rewound* outcome) {
+  OpenPast confirmed;
+  if (request->planned_at.has_value() && parts_.recorder->uses_moments()) {
+    const RewindRequest shown{.path = "/", .at = *request->planned_at, .to = "/"};
+    KVFS_CO_ASSIGN_OR_RETURN(confirmed, co_await Open(&shown, /*protects=*/false));
+    past.confirmed = &confirmed.past;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await AskMoments(parts_.client, 0, &question));
-  if (!reply.has_plan()) {
-    co_return ENOMSG;
+  Survey survey;
+  if (!request->to.has_value()) {  // a copy displaces nothing
+    KVFS_CO_ASSIGN_OR_RETURN(survey, co_await SurveyRewind(&parts_, *request, &past));
   }
-  const pb::UndoPlan& plan = reply.plan();
-  outcome->undone = plan.group();
-  pb::MomentView view;
-  OpenPast after;
-  view.set_tag(plan.after_tag());
-  OpenView(reply.node(), view, &after);
-  OpenPast before;
-  view.set_tag(plan.before_tag());
-  OpenView(reply.node(), view, &before);
-  const Selection selection(plan);
-  before.past.selection = &selection;
-  before.past.after = &after.past;
-  request.path = "/";  // a move may lead out of the path that was named
-  const bool checks_use = !request.is_dry_run || plan.paths_size() <= kMaxPathsCheckedInPlan;
-  const Errno done = co_await RewindTo(&before.past, &request, checks_use, outcome);
-  if (request.is_dry_run) {
-    co_return done;
-  }
-  const auto ended = co_await MarkPresent();  // so that the undo is a group of its own
-  co_return done.ok() && !ended.ok() ? ended.error() : done;
-}
-
-Task<Errno> History::RewindTo(const Past* past, const RewindRequest* request, bool checks_use,
-                              Rewound* outcome) {
-  const bool changes = !request->is_dry_run;
-  std::set<Bytes> changed;  // each directory comes before those in it
-  if (checks_use) {
-    KVFS_CO_ASSIGN_OR_RETURN(outcome->in_use,
-                             co_await FindFileInUse(&parts_, *request, past, &changed));
-    if (outcome->in_use.has_value()) {
-      co_return Errno(ETXTBSY);
-    }
+  outcome->in_use = survey.in_use;
+  if (survey.in_use.has_value() || survey.is_outdated) {
+    co_return survey.in_use.has_value() ? Errno(ETXTBSY) : kNotConfirmed;
   }
   // A rewind takes a unit over as a program does, or it would mix an earlier state into the owner's
   // later one.
-  for (const Bytes& path : changed) {
+  for (const Bytes& path : survey.changed) {
     const auto directory = co_await FindPath(parts_.names, path);
-    if (changes && directory.ok() && directory->ino == directory->home) {
+    if (!request->is_dry_run && directory.ok() && directory->ino == directory->home) {
       const Errno prepared = co_await parts_.prepare_directory(*directory);
       KVFS_CO_RETURN_IF_ERROR(prepared);
     }
   }
-  Rewinder rewinder(&parts_, request, past);
+  Rewinder rewinder(&parts_, request, &past);
   const Errno done = co_await rewinder.Run();
   outcome->undo_path = rewinder.changed_path();
   parts_.run_jobs_soon();

@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 #include "fs/history/restore/databases_in_use.h"
+#include "fs/history/restore/minor_changes.h"
 #include "fs/history/restore/moment_client.h"
 #include "fs/history/restore/past_directory.h"
 #include "fs/history/restore/retention.h"
@@ -47,10 +48,14 @@ class History {
     uint64_t count = 0;
   };
   Task<FsResult<Listing>> List(Bytes path, Credentials reader, size_t limit);
-  // These two ask as pb::MomentRequest says. Their replies are empty if the store takes no moments.
-  Task<FsResult<pb::MomentReply>> Changes(Bytes path, Credentials reader, uint32_t max_groups,
-                                          uint32_t max_created);
+  // These three ask as pb::MomentRequest says. Their replies are empty if the store takes no
+  // moments.
+  Task<FsResult<pb::MomentReply>> Changes(pb::MomentRequest::Changes question);
+  Task<FsResult<pb::MomentReply>> RecentSteps();
   Task<FsResult<pb::MomentReply>> Largest(Credentials reader, uint32_t limit);
+  Task<MinorChange> Classify(const pb::StepSummary* step, Bytes named) {
+    return ClassifyStep(&parts_, step, std::move(named));
+  }
   // Takes a moment, and returns its tag. Returns 0 if the store takes none or has no room.
   Task<FsResult<int64_t>> HoldPresent();
   // Returns the number of versions that it has erased.
@@ -67,20 +72,34 @@ class History {
   // Adds to `entries` as ListPastDirectory() does. It goes by the same parts of the request.
   Task<Errno> Browse(RewindRequest request, const NameRange* range, PastEntries* entries);
 
+  // An inode, and the moment at which it can be read.
+  struct Location {
+    uint64_t node = 0;
+    pb::MomentView view{};
+    InodeRef ref{};
+    int64_t shown_since = 0;
+    int64_t shown_until = 0;
+  };
+  // It goes by the same parts of the request, and protects the moment. Fails with ENOENT, or with
+  // EOPNOTSUPP if that time has only entries.
+  Task<FsResult<Location>> Locate(RewindRequest request);
+
   struct Rewound {
-    int64_t began = 0;  // the time to which a rewind of `undo_path` undoes this one
+    // The time to which a rewind of `undo_path` undoes this one. Of a plan: its `planned_at`.
+    int64_t began = 0;
     Bytes undo_path{};
     // When the machine showed the tree. Both are 0 if it was put together from entries.
     int64_t shown_since = 0;
     int64_t shown_until = 0;
     std::optional<FileInUse> in_use{};
-    pb::ChangeGroup undone{};
+    pb::StepSummary undone{};
   };
-  // Fails like Rewinder::Run(), or with ETXTBSY, having changed nothing, if a file is `in_use`.
+  // Fails like Rewinder::Run(). Having changed nothing, it fails with ETXTBSY if a file is
+  // `in_use`, and with kNotConfirmed.
   Task<Errno> Rewind(const RewindRequest* request, Rewound* outcome);
-  // Takes back a group of changes at the request's path; if `group` is null, the newest. Fails like
-  // Rewind(), or with ENOMSG if there is no such group. REQUIRES: the store takes moments.
-  Task<Errno> Undo(RewindRequest request, const pb::ChangeGroup* group, Rewound* outcome);
+  // Takes back what the step has changed at the filter's paths. Fails like Rewind(), or with
+  // kNoSuchStep. REQUIRES: the store takes moments.
+  Task<Errno> Undo(RewindRequest request, pb::ChangeFilter filter, StepId step, Rewound* outcome);
 
  private:
   // A Past with what it borrows.
@@ -104,14 +123,22 @@ class History {
   Task<FsResult<OpenPast>> Open(const RewindRequest* request, bool protects);
   void OpenView(uint64_t node, const pb::MomentView& view, OpenPast* open) const;
   // Commits what programs have written, and sets the time at which the rewind begins.
-  Task<Errno> BeginRewind(bool is_dry_run, Rewound* outcome);
-  Task<Errno> RewindTo(const Past* past, const RewindRequest* request, bool checks_use,
+  Task<Errno> BeginRewind(const RewindRequest* request, Rewound* outcome);
+  Task<Errno> RewindTo(Past past, const RewindRequest* request, Rewound* outcome);
+  // These two serve an undo (history_undo.cc).
+  Task<Errno> CarryOut(const pb::UndoPlan* plan, uint64_t node, RewindRequest request,
                        Rewound* outcome);
+  // A git or database directory goes back only as a whole.
+  Task<Errno> ContestUnits(const pb::UndoPlan* plan, const Past* past, RewindRequest request,
+                           Selection* selection);
   // Returns a time that names the present state from now on.
   Task<FsResult<int64_t>> MarkPresent();
 
   const Parts parts_;
   Retention retention_;
 };
+
+// Returns the filter for all changes at and below `path`.
+pb::ChangeFilter FilterOf(ByteView path, const Credentials& reader);
 
 }  // namespace kvfs::fs::history

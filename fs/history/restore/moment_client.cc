@@ -18,12 +18,6 @@ Task<Result<pb::MomentReply>> AskNode(client::Client* client, uint64_t node,
   co_return reply;
 }
 
-void AddKey(ByteView pk, Bytes ck, pb::MomentRequest::Read* read) {
-  pb::MomentRequest::Read::Key* const key = read->add_keys();
-  key->set_home(keys::HomeOfPk(pk).value_or(0));
-  key->set_ck(std::move(ck));
-}
-
 // The version follows the value, which can change only if the moment is the present.
 client::Item ItemOfMoment(pb::MomentReply::Item* read) {
   const client::VersionId version{.high = 1, .low = SipHash24({}, read->value())};
@@ -59,6 +53,33 @@ pb::MomentPath MomentPathOf(const client::Client& client, ByteView path,
   message.set_uid(reader.uid);
   message.set_gid(reader.gid);
   return message;
+}
+
+MomentClient::MomentClient(client::Client* base, uint64_t node, const pb::MomentView& view)
+    : ForwardingClient(base), node_(node), inode_tags_(view.inodes().begin(), view.inodes().end()) {
+  view_.set_tag(view.tag());
+  view_.set_sweep(view.sweep());
+  for (const pb::MomentView::Entry& entry : view.entries()) {
+    entry_tags_[{entry.directory(), entry.name()}] = entry.tag();
+  }
+}
+
+// A scan of entries stays at the view's own moment, whichever name it begins with.
+void MomentClient::AddKey(ByteView pk, Bytes ck, pb::MomentRequest::Read* read) const {
+  pb::MomentRequest::Read::Key* const key = read->add_keys();
+  const Ino home = keys::HomeOfPk(pk).value_or(0);
+  const keys::Tag tag = ck.empty() ? keys::Tag::kDentry : static_cast<keys::Tag>(ck.front());
+  if (tag != keys::Tag::kDentry) {
+    const Ino owner = tag < keys::Tag::kDentry ? home : keys::ParseOwner(ck).value_or(0);
+    const auto own = inode_tags_.find(owner);
+    key->set_tag(own != inode_tags_.end() ? own->second : 0);
+  } else if (read->limit() == 0 && !entry_tags_.empty()) {
+    const Bytes name(keys::ParseDentry(ck).value_or(keys::DentryParts()).name);
+    const auto own = entry_tags_.find({home, name});
+    key->set_tag(own != entry_tags_.end() ? own->second : 0);
+  }
+  key->set_home(home);
+  key->set_ck(std::move(ck));
 }
 
 Task<client::CommitResult> MomentClient::Submit(client::Commit /*commit*/) {
@@ -101,9 +122,9 @@ Task<Result<std::vector<std::optional<client::Item>>>> MomentClient::GetMany(
 Task<Result<client::ScanPage>> MomentClient::Scan(Bytes pk, Bytes begin, Bytes end,
                                                   uint32_t limit) {
   pb::MomentRequest::Read read;
-  AddKey(pk, std::move(begin), &read);
   read.set_end(end.empty() ? Bytes(1, '\xff') : std::move(end));
   read.set_limit(std::max(limit, 1U));
+  AddKey(pk, std::move(begin), &read);
   KVFS_CO_ASSIGN_OR_RETURN(pb::MomentReply reply, co_await Read(std::move(read)));
   client::ScanPage page{.items = {}, .more = reply.more()};
   for (pb::MomentReply::Item& item : *reply.mutable_items()) {

@@ -2,6 +2,9 @@
 // commits nothing. Borrows the other. Thread-safe.
 #pragma once
 
+#include <map>
+#include <utility>
+
 #include "fs/history/moments/moments.pb.h"
 #include "fs/model/types.h"
 #include "kvcore/api/forwarding_client.h"
@@ -17,8 +20,7 @@ pb::MomentPath MomentPathOf(const client::Client& client, ByteView path, const C
 
 class MomentClient final : public client::ForwardingClient {
  public:
-  MomentClient(client::Client* base, uint64_t node, pb::MomentView view)
-      : ForwardingClient(base), node_(node), view_(std::move(view)) {}
+  MomentClient(client::Client* base, uint64_t node, const pb::MomentView& view);
 
   Task<client::CommitResult> Submit(client::Commit commit) override;
   Task<Result<std::optional<client::Item>>> Get(client::ItemKey key) override;
@@ -42,9 +44,12 @@ class MomentClient final : public client::ForwardingClient {
 
  private:
   Task<Result<pb::MomentReply>> Read(pb::MomentRequest::Read read);
+  void AddKey(ByteView pk, Bytes ck, pb::MomentRequest::Read* read) const;
 
   const uint64_t node_;
-  const pb::MomentView view_;
+  pb::MomentView view_;  // without the next two
+  std::map<std::pair<Ino, Bytes>, int64_t> entry_tags_;
+  std::map<Ino, int64_t> inode_tags_;
 };
 
 }  // namespace kvfs::fs::history

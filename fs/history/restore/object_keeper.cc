@@ -142,8 +142,8 @@ Task<Errno> ObjectKeeper::Restore(Ino repository) {
                         .at = client::MillisOf(own->time) * 1000,
                         .before_merge = true,
                         .to = path + "/objects"};
-  request.report = [&failed](const RewindStep& step) {
-    if (step.kind == RewindStep::Kind::kFailed && step.error != Errno(EEXIST)) {
+  request.report = [&failed](const RewindAction& step) {
+    if (step.kind == RewindAction::Kind::kFailed && step.error != Errno(EEXIST)) {
       failed = step.error;
     }
   };

@@ -46,6 +46,9 @@ struct Past {
   // An undo has both: the paths that it takes back, and the tree as their changes have left it.
   const Selection* selection = nullptr;
   const Past* after = nullptr;
+  std::set<Ino> written_elsewhere{};  // of an undo: the files that another machine is writing
+  // The tree for which the user has confirmed the plan. Null without moments.
+  const Past* confirmed = nullptr;
 };
 
 class PastTree {

@@ -99,9 +99,10 @@ Task<Errno> Restorer::Create(const PastFile* past, const LoadedInode* directory,
       co_await cloner_.CopyFile(std::move(items), parent, &pending_.changes, &pending_.bytes));
   copy.record.set_project(directory->record.project());
   copy.record.set_realm(directory->record.realm());
-  // So that git and backup programs notice it, and it ranks as new in a conflict.
+  // So that git and backup programs notice it, and it ranks as new in a conflict. A conflict copy
+  // keeps the rank that it has lost with.
   *copy.record.mutable_ctime() = copy.record.btime();
-  if (parts_->policy.prepares_merges) {
+  if (parts_->policy.prepares_merges && !WithoutConflictMark(name).has_value()) {
     copy.record.mutable_edition()->set_time(copy.record.btime().set_at());
   }
   pending_.changes.AssertAbsent(parent, cloner_.EntryKey(name), EEXIST);

@@ -1,6 +1,7 @@
 #include "fs/history/restore/rewinder.h"
 
 #include <algorithm>
+#include "fs/history/restore/minor_changes.h"
 #include "fs/model/groups.h"
 #include "fs/model/own_names.h"
 #include "fs/model/posix.h"
@@ -11,11 +12,7 @@
 namespace kvfs::fs::history {
 namespace {
 
-using Kind = RewindStep::Kind;
-
-bool IsDirectory(const std::optional<LoadedInode>& inode) {
-  return inode.has_value() && S_ISDIR(inode->record.mode());
-}
+using Kind = RewindAction::Kind;
 
 // Only its owner may delete such a directory, and nobody would delete a restored one.
 bool IsFormerUnit(const Bytes& name) { return name.starts_with(kFormerPrefix); }
@@ -86,6 +83,10 @@ Task<Errno> Rewinder::Run() {
       co_return ENOENT;
     }
   }
+  if (request_.only_makes_path) {
+    const FsResult<Target> made = co_await OpenPath(path, &chain);
+    co_return made.ok() ? Errno() : made.error();
+  }
   const bool fills_target = slot.past.has_value() && slot.past->is_directory() &&
                             (request_.to.has_value() || path.empty());
   if (!fills_target) {
@@ -141,7 +142,7 @@ Task<FsResult<Rewinder::Target>> Rewinder::OpenPath(std::vector<Bytes> path,
   for (size_t i = 0; i < path.size(); ++i) {
     KVFS_CO_ASSIGN_OR_RETURN(Slot slot, co_await ReadSlot(nullptr, &target, path[i]));
     slot.past = (*models)[std::min(i + 1, models->size() - 1)];
-    if (slot.present.has_value() ? !IsDirectory(slot.present) : !slot.past->is_directory()) {
+    if (slot.present.has_value() ? !slot.is_directory() : !slot.past->is_directory()) {
       co_return Errno(ENOTDIR);
     }
     if (!slot.present.has_value() && !target.is_new) {
@@ -205,7 +206,7 @@ Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
         Report(Kind::kRestored, target->path + "/" + name, &*slot->past);
       }
     }
-    if (IsDirectory(slot->present) && !IsUntouched(*slot)) {
+    if (slot->is_directory() && !IsUntouched(*slot)) {
       const Target below{slot->present, target->path + "/" + name};
       const Errno done = co_await MoveBack(&*slot->past, &below);
       KVFS_CO_RETURN_IF_ERROR(done);
@@ -235,7 +236,7 @@ Task<FsResult<Rewinder::Target>> Rewinder::Enter(const Target* parent, const Slo
 
 Task<Errno> Rewinder::RewindAttributes(const PastFile* past, const Target* target) {
   if (!HasAllXattrs(*past)) {
-    co_return Tolerate(E2BIG, target->path);
+    co_return Tolerate(kXattrsNotKept, target->path);
   }
   KVFS_CO_ASSIGN_OR_RETURN(const bool matches, co_await restorer_.Matches(past, &*target->inode));
   if (!matches && !request_.is_dry_run) {
@@ -256,7 +257,8 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
   }
   const bool only_brings_back = request_.only_brings_back && ancestors_.empty();
   const bool is_in_place = !target->is_new && !request_.to.has_value() && !only_brings_back;
-  if (is_in_place && past != nullptr && ancestors_.empty() && !source_.at.has_value()) {
+  if (is_in_place && past != nullptr && ancestors_.empty() && !source_.at.has_value() &&
+      request_.displacement == Displacement::kAny) {
     top_ = target->inode->ref.ino;
     const Errno moved = co_await MoveBack(past, target);
     KVFS_CO_RETURN_IF_ERROR(moved);
@@ -281,10 +283,10 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
   while (!names.empty() && done.ok()) {
     const Bytes name = std::move(names.extract(names.begin()).value());
     FsResult<Slot> slot = co_await ReadSlot(past, target, name);
-    if (slot.ok() && only_brings_back && (!slot->past.has_value() || IsDirectory(slot->present))) {
+    if (slot.ok() && only_brings_back && (!slot->past.has_value() || slot->is_directory())) {
       continue;
     }
-    if (slot.ok() && selection != nullptr) {
+    if (slot.ok() && source_.selection != nullptr) {
       done = co_await UndoFamily(past, target, std::move(*slot), &names);
     } else if (slot.ok()) {
       done = co_await RewindFamily(past, target, std::move(*slot), &names);
@@ -317,14 +319,8 @@ Task<FsResult<TimeSpec>> Rewinder::ListNames(const PastFile* past, const Target*
     names->merge(databases);
     co_return mtime;
   }
-  // The plan of an undo shows only its first steps, which is not worth listing a huge directory.
-  if (source_.selection != nullptr && request_.is_dry_run) {
-    constexpr size_t kNamesOfHugeDirectory = 10'000;
-    if (auto selected = source_.selection->NamesIn(target->path);
-        selected.size() >= kNamesOfHugeDirectory) {
-      *names = std::move(selected);
-      co_return mtime;
-    }
+  if (source_.selection != nullptr) {  // another step may have made some while this one ran
+    *names = source_.selection->NamesIn(target->path);
   }
   if (past != nullptr) {
     KVFS_CO_ASSIGN_OR_RETURN(mtime, co_await past_.AddNames(past, names));
@@ -356,6 +352,9 @@ Task<FsResult<Rewinder::Slot>> Rewinder::ReadSlot(const PastFile* past, const Ta
     KVFS_CO_ASSIGN_OR_RETURN(slot.present, co_await FindPresent(parts_->client, parts_->names,
                                                                 target->inode->ref.ino, name));
   }
+  if (source_.selection != nullptr && !target->is_selected_whole) {
+    KVFS_CO_RETURN_IF_ERROR(co_await FollowDirectory(target, &slot));
+  }
   co_return slot;
 }
 
@@ -370,8 +369,7 @@ Task<Errno> Rewinder::RewindFamily(const PastFile* past, const Target* target, S
     KVFS_CO_ASSIGN_OR_RETURN(head, co_await restorer_.Read(&*slot.past, 0, sqlite::kMagicBytes));
   }
   if (!sqlite::IsDatabase(head)) {
-    if (!IsSelected(*target, slot.name) && !IsDirectory(slot.present) &&
-        !(slot.past.has_value() && slot.past->is_directory())) {
+    if (!IsSelected(*target, slot.name) && !slot.is_directory() && !slot.was_directory()) {
       co_return Errno();  // its name only looks like that of a selected companion's database
     }
     co_return co_await RewindSlot(target, std::move(slot), false);
@@ -411,7 +409,7 @@ Task<Errno> Rewinder::RewindFamily(const PastFile* past, const Target* target, S
 }
 
 bool Rewinder::IsUntouched(const Slot& slot) const {
-  return source_.changed.has_value() && IsDirectory(slot.present) &&
+  return source_.changed.has_value() && slot.is_directory() &&
          slot.past->origin == slot.present->ref &&
          !source_.changed->contains(slot.present->ref.ino);
 }
@@ -426,9 +424,12 @@ Task<FsResult<bool>> Rewinder::IsUnchanged(const Slot* slot) {
 Task<Errno> Rewinder::RewindSlot(const Target* target, Slot slot, bool is_forced) {
   const bool is_copy = request_.to.has_value();
   if (slot.present.has_value() &&
-      (!slot.past.has_value() || slot.past->is_directory() != IsDirectory(slot.present))) {
+      (!slot.past.has_value() || slot.past->is_directory() != slot.is_directory())) {
     if (is_copy) {
-      co_return slot.past.has_value() || is_forced ? EEXIST : 0;
+      co_return slot.past.has_value() || is_forced ? kInTheWay : Errno();
+    }
+    if (request_.displacement != Displacement::kAny && !is_forced) {
+      co_return slot.past.has_value() ? kInTheWay : Errno();
     }
     const Errno removed = co_await Remove(target, &slot);
     KVFS_CO_RETURN_IF_ERROR(removed);
@@ -456,7 +457,10 @@ Task<Errno> Rewinder::RewindSlot(const Target* target, Slot slot, bool is_forced
     co_return Errno();
   }
   if (is_copy && slot.present.has_value()) {
-    co_return EEXIST;
+    co_return kInTheWay;
+  }
+  if (slot.present.has_value()) {
+    KVFS_CO_RETURN_IF_ERROR(co_await CheckConfirmed(target, &slot));
   }
   if (!request_.is_dry_run) {
     auto restoring = slot.present.has_value() ? restorer_.Replace(past, &*target->inode, slot.name,
@@ -471,7 +475,7 @@ Task<Errno> Rewinder::RewindSlot(const Target* target, Slot slot, bool is_forced
 
 Task<Errno> Rewinder::Remove(const Target* target, const Slot* slot) {
   const Target below{slot->present, target->path + "/" + slot->name};
-  if (IsDirectory(slot->present)) {
+  if (slot->is_directory()) {
     if (!past_.MayRead(slot->present->record)) {
       co_return EACCES;
     }
@@ -479,16 +483,17 @@ Task<Errno> Rewinder::Remove(const Target* target, const Slot* slot) {
     const Errno emptied = co_await RewindDirectory(nullptr, &below);
     KVFS_CO_RETURN_IF_ERROR(emptied);
     if (!IsSelected(*target, slot->name)) {
-      co_return slot->past.has_value() ? EALREADY : 0;
+      co_return slot->past.has_value() ? kHasOtherChanges : Errno();
     }
     if (source_.selection != nullptr) {
       if (failures != failures_) {
-        co_return EALREADY;
+        co_return kHasOtherChanges;
       }
       const Errno checked = co_await CheckOnlySelectedNames(&below);
       KVFS_CO_RETURN_IF_ERROR(checked);
     }
   }
+  KVFS_CO_RETURN_IF_ERROR(co_await CheckConfirmed(target, slot));
   if (!request_.is_dry_run) {
     const Errno removed =
         co_await restorer_.Remove(target->inode->ref, slot->name, slot->present->ref);
@@ -498,94 +503,33 @@ Task<Errno> Rewinder::Remove(const Target* target, const Slot* slot) {
   co_return Errno();
 }
 
-// ---- Undoing ----
-
-bool Rewinder::IsSelected(const Target& target, const Bytes& name) const {
-  return source_.selection == nullptr || target.is_selected_whole ||
-         source_.selection->Has(target.path + "/" + name);
-}
-
-Task<Errno> Rewinder::UndoFamily(const PastFile* past, const Target* target, Slot slot,
-                                 std::set<Bytes>* names) {
-  const bool is_selected = IsSelected(*target, slot.name);
-  if (IsDirectory(slot.present)) {
-    // Its names are judged one by one. Its permissions must not undo a later chmod.
-    if (is_selected && slot.past.has_value() && slot.past->is_directory()) {
-      const Target directory{.inode = slot.present, .path = target->path + "/" + slot.name};
-      const auto left = co_await LoadInode(source_.after->client, slot.present->ref);
-      if (left.ok() && HaveSameAccess(left->record, slot.present->record) &&
-          !source_.selection->IsContested(directory.path)) {
-        const Errno set = co_await RewindAttributes(&*slot.past, &directory);
-        KVFS_CO_RETURN_IF_ERROR(set);
-      }
-    }
-    co_return co_await RewindSlot(target, std::move(slot), false);
-  }
-  if (!is_selected && slot.present.has_value() && slot.past.has_value() &&
-      slot.past->is_directory()) {
-    co_return EALREADY;  // a file has taken the place of a directory on the way
-  }
-  const auto may_be_database = [](const pb::Inode& record) {
-    return groups::MayBeDatabase(record.mode(), record.size());
-  };
-  std::set<Bytes> companions;
-  if ((slot.past.has_value() && may_be_database(slot.past->source.record)) ||
-      (slot.present.has_value() && may_be_database(slot.present->record))) {
-    companions = co_await FindCompanions(past, target, slot.name);
-  }
-  Errno checked;
-  if (is_selected || !companions.empty()) {
-    checked = co_await CheckUnchangedSince(target, &slot);
-  }
-  for (const Bytes& name : companions) {
-    // Readers write the WAL index.
-    if (checked.ok() && sqlite::ParseCompanion(name)->kind != sqlite::Companion::kWalIndex) {
-      KVFS_CO_ASSIGN_OR_RETURN(const Slot companion, co_await ReadSlot(nullptr, target, name));
-      checked = co_await CheckUnchangedSince(target, &companion);
-    }
-  }
-  if (!checked.ok()) {
-    for (const Bytes& name : companions) {
-      names->erase(name);
-    }
-    co_return checked;
-  }
-  names->merge(companions);
-  co_return co_await RewindFamily(past, target, std::move(slot), names);
-}
-
-Task<Errno> Rewinder::CheckUnchangedSince(const Target* target, const Slot* slot) {
-  if (source_.selection->IsContested(target->path + "/" + slot->name)) {
-    co_return EALREADY;
-  }
-  if (!slot->present.has_value()) {
+Task<Errno> Rewinder::CheckConfirmed(const Target* target, const Slot* slot) {
+  if (!request_.planned_at.has_value()) {
     co_return Errno();
   }
   const pb::Inode& present = slot->present->record;
-  // An earlier run may have restored it.
-  if (slot->past.has_value() && HaveSameStamp(slot->past->source.record, present) &&
-      HaveSameAccess(slot->past->source.record, present)) {
-    co_return parts_->files->DirtyBytes(present.ino()) == 0 ? 0 : EALREADY;
+  const Past* const confirmed = source_.confirmed;
+  if (confirmed == nullptr) {
+    const int64_t changed_at = slot->is_directory() ? BornAt(present) : MicrosOf(present.ctime());
+    co_return changed_at <= *request_.planned_at ? Errno() : kNotConfirmed;
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const auto left,
-                           co_await FindPresent(source_.after->client, source_.after->names,
+  KVFS_CO_ASSIGN_OR_RETURN(const auto shown,
+                           co_await FindPresent(confirmed->client, confirmed->names,
                                                 target->inode->ref.ino, slot->name));
-  const bool is_as_left = left.has_value() && HaveSameStamp(left->record, present) &&
-                          HaveSameAccess(left->record, present) &&
-                          parts_->files->DirtyBytes(present.ino()) == 0;
-  co_return is_as_left ? 0 : EALREADY;
-}
-
-Task<Errno> Rewinder::CheckOnlySelectedNames(const Target* directory) {
-  const Ino ino = directory->inode->ref.ino;
-  if (request_.has_local_names && request_.has_local_names(ino)) {
-    co_return EALREADY;
+  if (!shown.has_value() || (shown->record.mode() & S_IFMT) != (present.mode() & S_IFMT)) {
+    co_return kNotConfirmed;
   }
-  std::set<Bytes> names;
-  const Errno listed = co_await AddPresentNames(parts_->client, ino, &names);
-  KVFS_CO_RETURN_IF_ERROR(listed);
-  const auto is_selected = [&](const Bytes& name) { return IsSelected(*directory, name); };
-  co_return std::ranges::all_of(names, is_selected) ? 0 : EALREADY;
+  if (slot->is_directory() || HaveSameStamp(shown->record, present)) {
+    co_return Errno();
+  }
+  const FileVersion before{.items = confirmed->client, .inode = *shown};
+  const FileVersion after{.items = parts_->client, .inode = *slot->present};
+  if (shown->ref == slot->present->ref && co_await HasOnlyAppendedText(parts_, &before, &after)) {
+    co_return Errno();
+  }
+  const MinorChange change =
+      co_await CompareMeaning(parts_, target->path + "/" + slot->name, &before, &after);
+  co_return change != MinorChange::kNone ? Errno() : kNotConfirmed;
 }
 
 }  // namespace kvfs::fs::history

@@ -8,21 +8,36 @@
 #include <optional>
 #include <set>
 #include "fs/history/restore/restorer.h"
+#include "fs/model/entry_name.h"
 
 namespace kvfs::fs::history {
 
-struct RewindStep {
+// Why a rewind leaves a path as it is, beside the errors of PastTree.
+inline constexpr Errno kInTheWay = EEXIST;  // of a copy
+inline constexpr Errno kXattrsNotKept = E2BIG;
+inline constexpr Errno kNotConfirmed = ECHILD;  // it has changed since the plan was shown
+// These are of an undo.
+inline constexpr Errno kHasOtherChanges = EALREADY;
+inline constexpr Errno kNeverArrived = EREMOTE;
+inline constexpr Errno kBeingWritten = EINPROGRESS;
+inline constexpr Errno kWouldBeShared = ENOTUNIQ;
+inline constexpr Errno kNoSuchStep = ENOMSG;
+Errno ErrorOf(Selection::Obstacle obstacle);
+
+// What a rewind does to one path.
+struct RewindAction {
   enum class Kind : uint8_t { kRestored, kRemoved, kUnchanged, kFailed };
   Kind kind = Kind::kUnchanged;
   Bytes path;
-  const PastFile* version = nullptr;  // if it is restored
-  // As of PastTree. EEXIST: another file is in the way of a copy. EALREADY: an undo leaves it,
-  // because it has other changes too.
+  const PastFile* version = nullptr;  // if it is restored, except in the plan of a large undo
   Errno error{};
   const LoadedInode* displaced = nullptr;  // if it is replaced or removed
   Ino directory = 0;                       // in which that was
   bool is_new_directory = false;
 };
+
+// What a rewind may do to the names that exist.
+enum class Displacement : uint8_t { kAny, kOnlyReplace, kNone };
 
 struct RewindRequest {
   Bytes path;
@@ -34,12 +49,20 @@ struct RewindRequest {
   bool to_names_file = false;  // `to` is the path of the copy, unless a directory is copied
   // Of the entries directly in `path`, it removes none, and leaves the directories as they are.
   bool only_brings_back = false;
+  bool only_makes_path = false;  // it brings back the directory `path`, but nothing in it
+  Displacement displacement = Displacement::kAny;
   bool is_dry_run = false;
+  // A dry run with this flag returns a time, which the real run gets as `planned_at`. That run then
+  // removes and replaces only what the plan has shown.
+  bool marks_plan = false;
+  std::optional<int64_t> planned_at{};
   Credentials reader{};
-  std::function<void(const RewindStep&)> report{};
+  std::function<void(const RewindAction&)> report{};
   const std::atomic<bool>* is_cancelled = nullptr;
   // An undo removes no directory for which this holds. May be empty.
   std::function<bool(Ino)> has_local_names{};
+  // Nor does it make a name for which this holds. May be empty.
+  std::function<Task<FsResult<bool>>(EntryName, bool is_directory)> is_local_name{};
 };
 
 class Rewinder {
@@ -70,6 +93,11 @@ class Rewinder {
     Bytes name{};
     std::optional<PastFile> past{};
     std::optional<LoadedInode> present{};
+
+    bool was_directory() const { return past.has_value() && past->is_directory(); }
+    bool is_directory() const {
+      return present.has_value() && present->ref.ino == present->ref.home;
+    }
   };
 
   // Returns the directory at `path`. A missing one at depth i is made like `models[i]`, or the
@@ -99,18 +127,28 @@ class Rewinder {
   // Returns those of a file's SQLite companions that exist now or did then.
   Task<std::set<Bytes>> FindCompanions(const PastFile* past, const Target* target, Bytes name);
 
-  // These serve an undo. Without a selection, every path is selected.
+  // Fails with kNotConfirmed unless the plan has shown what the name leads to.
+  Task<Errno> CheckConfirmed(const Target* target, const Slot* slot);
+
+  // These serve an undo (rewinder_undo.cc). Without a selection, every path is selected.
   bool IsSelected(const Target& target, const Bytes& name) const;
+  // Gives the slot of a directory the past that belongs to it, whatever name that had.
+  Task<Errno> FollowDirectory(const Target* target, Slot* slot);
   // Rewinds a name that the selection has led to, unless that would take back other changes too.
   Task<Errno> UndoFamily(const PastFile* past, const Target* target, Slot slot,
                          std::set<Bytes>* names);
-  // Fails with EALREADY unless the name is free, or leads to what the undone changes have left.
+  Task<Errno> UndoDirectory(const Target* target, Slot slot);
+  // Fails unless the name is free, or leads to what the step has left.
   Task<Errno> CheckUnchangedSince(const Target* target, const Slot* slot);
-  // Fails with EALREADY unless the undo empties the directory.
+  // Fails with kBeingWritten if the undo would take the file from a program that appends to it.
+  Task<Errno> CheckNotWritten(const Slot* slot);
+  // Fails with kWouldBeShared if the name is machine-local by now.
+  Task<Errno> CheckStaysShared(const Target* target, const Slot* slot);
+  // Fails with kHasOtherChanges unless the undo empties the directory.
   Task<Errno> CheckOnlySelectedNames(const Target* directory);
 
-  void Report(RewindStep::Kind kind, const Bytes& path, const PastFile* version = nullptr);
-  void Report(RewindStep::Kind kind, const Target& target, const Slot& slot);
+  void Report(RewindAction::Kind kind, const Bytes& path, const PastFile* version = nullptr);
+  void Report(RewindAction::Kind kind, const Target& target, const Slot& slot);
   // Reports an error of one path. Returns it if the rewind cannot go on.
   Errno Tolerate(Errno error, const Bytes& path);
 

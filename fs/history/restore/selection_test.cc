@@ -10,9 +10,9 @@ namespace {
 TEST(Selection, NamesLeadToEachSelectedPathAndNoOther) {
   pb::UndoPlan plan;
   for (const char* const path : {"/a/b/c", "/a/b/d", "/a.txt", "/a0", "/ab/e"}) {
-    plan.add_paths(path);
+    plan.add_paths()->set_path(path);
   }
-  plan.add_moved("/ab/e");
+  plan.mutable_paths()->rbegin()->set_is_moved(true);
   const Selection selection(plan);
   EXPECT_EQ(selection.NamesIn(""), (std::set<Bytes>{"a", "a.txt", "a0", "ab"}));
   EXPECT_EQ(selection.NamesIn("/a"), std::set<Bytes>{"b"});
