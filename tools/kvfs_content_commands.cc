@@ -71,12 +71,14 @@ void ContentCommands::AddLocal(CLI::App* app) {
                    "Only those at and below it (default: the only kvfs mount)");
   CLI::App* const clean = local->add_subcommand("clean", "Delete machine-local names for good");
   clean->add_option("PATH", local_.path, "Delete those at and below it")->required();
+  clean->add_flag("--yes,-y", local_.yes, "Do not ask for confirmation on a terminal");
+  clean->add_flag("--dry-run,-n", local_.dry_run, "Only show what would be deleted");
   for (CLI::App* const command : {list, clean}) {
     command->add_flag("--stranded", local_.only_stranded,
                       "Only those whose directory another machine has removed");
     command->add_flag("--json", local_.json, kJsonHelp);
     actions_[command] = [this, removes = command == clean] {
-      return LocalCommand(local_, removes);
+      return removes ? LocalCleanCommand(local_) : LocalListCommand(local_);
     };
   }
   CLI::App* const take =

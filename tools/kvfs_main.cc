@@ -219,9 +219,10 @@ constexpr char kHistoryFooter[] = R"(Examples:
   kvfs history ~/kvfs/notes.txt --diff --at 'yesterday 14:00'
   kvfs history --keep 30d ~/kvfs
 
-Each line is a change; on a terminal the newest comes first. Pass its time to
---at, here or in `kvfs rewind`, for the version just before it. Only root and
-the user who mounted the filesystem can use its history.
+Each line is a step: what one command or program changed without a pause. The
+newest comes first. Pass its id to --id, here or in `kvfs rewind`, for the
+version just before it. Only root and the user who mounted the filesystem can
+use its history.
 
 Exit codes: 0 success, 1 failure; with --diff, also 1 if the file differs.)";
 
@@ -231,9 +232,10 @@ constexpr char kRewindFooter[] = R"(Examples:
   kvfs rewind ~/kvfs/project --at 2h --as laptop --to ~/kvfs/theirs
 
 The command brings back the tree that this machine showed at that time: it
-restores what was deleted or changed since, and removes what was created. It
-prints the line that undoes it. It refuses to replace a database that is in
-use. After Ctrl-C, a second run continues.
+restores what was deleted or changed since, and removes what was created. On
+a terminal it asks before it removes or replaces a file. It prints the line that
+undoes it. It refuses to replace a database that is in use. After Ctrl-C, a
+second run continues.
 
 Exit codes: 0 success, 1 failure, 2 some files were not restored.)";
 
@@ -241,10 +243,11 @@ constexpr char kUndoFooter[] = R"(Example:
   rm -r ~/kvfs/project
   kvfs undo ~/kvfs
 
-The command takes back the latest changes at and below PATH, back to their
-machine's last pause of 2 s. On a terminal it shows them and asks first. A file
-that has other changes too stays as it is. A second undo takes back the first;
-to go back further, use `kvfs rewind`.
+The command takes back the last step at and below PATH: what one command or
+program changed without a pause of 2 s. It passes over appended lines, lock
+files and saves that changed nothing. On a terminal it shows its plan and asks
+first. A file that has other changes too stays as it is. A second undo goes
+further back, and each prints the line that redoes its step.
 
 Exit codes: 0 success, 1 failure, 2 some changes were not undone.)";
 
@@ -500,8 +503,24 @@ CLI::Option* AddTimeOption(CLI::App* command, HistoryFlags* flags) {
   const auto set = [flags](const std::string& text) { flags->at = text; };
   return command
       ->add_option_function<std::string>(
-          "--at", set, "A time such as 2h, '10 minutes ago', 'yesterday 14:00' or ISO 8601")
+          "--at", set, "A time such as 2h, '10 minutes ago', 'monday 14:00' or ISO 8601")
       ->type_name("TIME");
+}
+
+CLI::Option* AddStepOption(CLI::App* command, HistoryFlags* flags, const std::string& help) {
+  const auto set = [flags](const std::string& text) { flags->id = text; };
+  return command->add_option_function<std::string>("--id", set, help)->type_name("ID");
+}
+
+void AddPlanOptions(CLI::App* command, HistoryFlags* flags) {
+  command->add_flag("--yes,-y", flags->yes, "Do not ask on a terminal");
+  command->add_flag("--dry-run,-n", flags->dry_run, "Only show what would be done");
+  command
+      ->add_option_function<std::string>(
+          "--plan", [flags](const std::string& text) { flags->plan = text; },
+          "Do nothing if more would be removed or replaced than `--dry-run --json` has shown")
+      ->type_name("PLAN");
+  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
 }
 
 CLI::App* AddHistoryCommand(CLI::App* app, HistoryFlags* flags) {
@@ -509,63 +528,60 @@ CLI::App* AddHistoryCommand(CLI::App* app, HistoryFlags* flags) {
   CLI::Option* path =
       command->add_option("PATH", flags->path,
                           "File or directory, also a deleted one (default: the current directory)");
-  command->add_option("--limit", flags->limit, "List the latest N changes (default: 100)")
+  command->add_option("--limit", flags->limit, "List the latest N steps or versions (default: 100)")
       ->check(CLI::Range(1, 100'000).description(""))
       ->type_name("N");
   CLI::Option* at = AddTimeOption(command, flags);
-  CLI::Option* print =
-      command->add_flag("--print", flags->print, "Print the file as it was")->needs(at);
-  command->add_flag("--diff", flags->diff, "Show how the file has changed since")
-      ->needs(at)
-      ->excludes(print);
+  CLI::Option* id = AddStepOption(command, flags, "The version just before this step")->excludes(at);
+  CLI::Option* print = command->add_flag("--print", flags->print, "Print the file as it was");
+  command->add_flag("--diff", flags->diff, "Show how the file has changed since")->excludes(print);
+  command->add_flag("--versions", flags->versions, "List each earlier version, instead of steps");
   CLI::Option* keep = command
                           ->add_option_function<std::string>(
                               "--keep", [flags](const std::string& text) { flags->keep = text; },
                               "Set the period for the whole filesystem, such as 30d, or off")
                           ->type_name("PERIOD")
-                          ->excludes(at);
+                          ->excludes(at, id);
   command->add_flag("--purge", flags->purge, "Forget the history of PATH for good")
       ->needs(path)
-      ->excludes(at, keep);
-  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)")->excludes(at);
-  command->add_flag("--groups", flags->only_groups, "With --json: only the groups of changes")
+      ->excludes(at, id, keep);
+  command->add_flag("--yes,-y", flags->yes, "With --purge: do not ask on a terminal")->needs("--purge");
+  command->add_flag("--dry-run,-n", flags->dry_run, "With --purge: only show what would be erased")
+      ->needs("--purge");
+  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)")->excludes(at, id);
+  command->add_flag("--groups", flags->only_groups, "With --json: only the steps")
       ->needs("--json");
   return command->footer(kHistoryFooter);
 }
 
 CLI::App* AddUndoCommand(CLI::App* app, HistoryFlags* flags) {
-  CLI::App* command = app->add_subcommand("undo", "Take back the latest changes");
+  CLI::App* command = app->add_subcommand("undo", "Take back the last command");
   command->add_option("PATH", flags->path,
                       "File or directory, also a deleted one (default: the current directory)");
-  command
-      ->add_option_function<std::string>(
-          "--id", [flags](const std::string& text) { flags->id = text; },
-          "Take back this group of `kvfs history --json` instead")
-      ->type_name("ID");
-  command->add_flag("--yes,-y", flags->yes, "Do not ask on a terminal");
-  command->add_flag("--dry-run,-n", flags->dry_run, "Only show what would be done");
-  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  AddStepOption(command, flags, "Take back this step of `kvfs history` instead");
+  AddPlanOptions(command, flags);
   return command->footer(kUndoFooter);
 }
 
 CLI::App* AddRewindCommand(CLI::App* app, HistoryFlags* flags) {
   CLI::App* command = app->add_subcommand("rewind", "Return a file or tree to an earlier time");
   command->add_option("PATH", flags->path, "File or directory, also a deleted one")->required();
-  AddTimeOption(command, flags)->required();
+  CLI::Option* at = AddTimeOption(command, flags);
+  AddStepOption(command, flags, "Go to just before this step of `kvfs history` instead")->excludes(at);
   command
       ->add_option_function<std::string>(
           "--to", [flags](const std::string& text) { flags->to = text; },
-          "Leave PATH alone, and make a copy here, on the same mount. A file goes into OTHER if "
+          "Leave PATH alone, and make a copy here, on any filesystem. A file goes into OTHER if "
           "that is a directory or ends in a slash")
       ->type_name("OTHER");
   command
       ->add_option("--as", flags->machine,
                    "Restore what another machine showed. That machine must be on")
-      ->type_name("MACHINE");
+      ->type_name("MACHINE")
+      ->excludes("--id");
   command->add_flag("--before-merge", flags->before_merge,
                     "Go on from TIME to just before another machine's changes arrived");
-  command->add_flag("--dry-run,-n", flags->dry_run, "Only show what would be done");
-  command->add_flag("--json", flags->json, "Print JSON (see doc/reference/json.md)");
+  AddPlanOptions(command, flags);
   return command->footer(kRewindFooter);
 }
 

@@ -54,6 +54,10 @@ void ResolveOptions::AddPreviews(CLI::App* command) {
       command->add_flag("--print", flags_.merge.prints, "With --merge: only print the merged file")
           ->needs("--merge");
   command->add_flag("--dry-run,-n", flags_.dry_run, "Only show what would be done");
+  command
+      ->add_option("--plan", flags_.plan,
+                   "Do nothing if a version has changed since `--dry-run --json` has printed this")
+      ->type_name("PLAN");
   command->add_flag("--json", flags_.json, "Print JSON (see doc/reference/json.md)")
       ->excludes(diff, print);
 }

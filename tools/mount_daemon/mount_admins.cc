@@ -3,9 +3,12 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
+#include <functional>
+
 #include "fs/local/split_vfs.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/node/cluster_node.h"
+#include "tools/mount_daemon/admin/command_steps.h"
 #include "tools/mount_daemon/options/settings.h"
 #include "tools/mount_daemon/part_options.h"
 
@@ -75,6 +78,7 @@ void MountAdmins::RegisterHistory(ops::AdminService* admin) {
   const HistoryAdmin::Parts history{
       .history = parts_.vfs->history(),
       .client = parts_.client,
+      .steps = &parts_.mount->steps().tracker(),
       .machines = [this] { return MachineNames(); },
       .user = {.uid = geteuid() == 0 ? 0 : ids.user.ToStored(geteuid()),
                .gid = ids.group.ToStored(getegid())},
@@ -82,6 +86,7 @@ void MountAdmins::RegisterHistory(ops::AdminService* admin) {
       .path_mover = paths != nullptr ? paths->path_mover() : nullptr,
       .local = local_history};
   admin->Register(ops::AdminCommand::kHistory, &history_admin_.emplace(history));
+  admin->RegisterSteps(std::bind_front(StepOfCommand, &parts_.mount->steps()));
 }
 
 void MountAdmins::RegisterProcess(ops::AdminService* admin) {

@@ -70,6 +70,10 @@ Result<PageCommand> PageCommandFor(const CommandRequest& request) {
   if (request.is_dry_run && row->effect != Effect::kChangesUnlessDryRun) {
     return Status::InvalidArgument(request.name + " has no dry run");
   }
+  if (!request.plan.empty() &&
+      (row->effect != Effect::kChangesUnlessDryRun || !IsHarmlessValue(request.plan))) {
+    return Status::InvalidArgument(request.name + " does not take the plan '" + request.plan + "'");
+  }
 
   PageCommand command{.makes_changes = row->effect != Effect::kReads && !request.is_dry_run,
                       .prints_json = row->words.contains("--json"),
@@ -82,6 +86,9 @@ Result<PageCommand> PageCommandFor(const CommandRequest& request) {
       word.replace(word.size() - kValue.size(), kValue.size(), request.value);
     }
     command.arguments.push_back(word);
+  }
+  if (!request.plan.empty()) {
+    command.arguments.push_back("--plan=" + request.plan);
   }
   if (request.is_dry_run) {
     command.arguments.emplace_back("--dry-run");

@@ -9,9 +9,10 @@
 namespace kvfs::tools {
 
 struct CommandRequest {
-  std::string name;   // of a row of the table
-  std::string path;   // absolute
-  std::string value;  // a time, the id of a group of changes, or the number of a machine
+  std::string name;    // of a row of the table
+  std::string path;    // absolute
+  std::string value;   // a time, the id of a step, or the number of a machine
+  std::string plan{};  // of the dry run that the user has confirmed
   bool is_dry_run = false;
 };
 

@@ -89,6 +89,7 @@ Result<HttpAnswer> RunAnswer(const std::string& program, const std::string& name
                         PageCommandFor({.name = name,
                                         .path = target.path(),
                                         .value = query.Get("value"),
+                                        .plan = query.Get("plan"),
                                         .is_dry_run = !query.Get("dry_run").empty()}));
   if (command.makes_changes && !is_post) {
     return HttpAnswer{.status = 405, .body = "An action needs POST.\n"};

@@ -22,6 +22,9 @@ std::vector<std::string> SideCommands(const admin::ConflictsResponse& all,
                                       const std::string& mountpoint) {
   std::map<std::pair<std::string, std::string>, uint64_t> latest;  // by directory and machine
   for (const admin::Conflict& conflict : all.conflicts()) {
+    if (conflict.is_of_import()) {
+      continue;
+    }
     for (const admin::ConflictVersion& version : conflict.versions()) {
       if (version.machine().empty() || version.path().empty()) {
         continue;

@@ -1,7 +1,7 @@
-// Groups of changes and their undoing, for people and for programs. Paths are printed below
-// `mountpoint`. Pure.
+// Steps and their undoing, for people and for programs. Paths are printed below `mountpoint`. Pure.
 #pragma once
 
+#include <cstdint>
 #include <nlohmann/json.hpp>
 #include <string>
 
@@ -10,16 +10,26 @@
 
 namespace kvfs::tools {
 
-// Returns the word by which `kvfs undo --id` finds the group.
-std::string GroupId(const admin::HistoryGroup& group);
-Result<admin::HistoryGroup> ParseGroupId(const std::string& id);
+// Returns the word by which `--id` finds the step.
+std::string FormatStepId(uint32_t id);
+Result<uint32_t> ParseStepId(const std::string& text);
+// Returns the line that takes back exactly that step.
+std::string UndoLine(uint32_t id, const std::string& mountpoint);
 
-nlohmann::json GroupJson(const admin::HistoryGroup& group, const std::string& mountpoint);
-nlohmann::json GroupsJson(const admin::HistoryResponse& listing, const std::string& mountpoint);
+// Returns such as "deleted project/ (182 items)". Its paths are relative to `base`, which begins at
+// the filesystem's root.
+std::string StepText(const admin::HistoryStep& step, const std::string& base);
+std::string StepsText(const admin::HistoryResponse& listing, const std::string& base);
+nlohmann::json StepJson(const admin::HistoryStep& step, const std::string& mountpoint);
+nlohmann::json StepsJson(const admin::HistoryResponse& listing, const std::string& mountpoint);
 
-// These two take the answer to UNDO: of a dry run, and of a real one. `was_shown`: the plan was.
+// These take the answer to a dry run of UNDO or REWIND. Removals come first, and all is counted.
+std::string PlanText(const admin::HistoryResponse& plan, const std::string& mountpoint);
+// These take an answer to UNDO. `was_shown`: the plan was.
+std::string PassedOverText(const admin::HistoryResponse& undo, const std::string& base);
 std::string UndoPlanText(const admin::HistoryResponse& plan, const std::string& mountpoint);
 std::string UndoneText(const admin::HistoryResponse& undo, const std::string& mountpoint,
                        bool was_shown);
+nlohmann::json UndoJson(const admin::HistoryResponse& undo, const std::string& mountpoint);
 
 }  // namespace kvfs::tools

@@ -110,6 +110,7 @@ nlohmann::json RewindJson(const admin::HistoryResponse& rewind, const std::strin
       step.update({{"type", TypeOfMode(item.mode())},
                    {"size", item.size()},
                    {"since", FormatExactTime(item.since())},
+                   {"replaces", item.replaces()},
                    {"is_exact", !item.is_inexact()}});
     }
     steps.push_back(std::move(step));
@@ -127,7 +128,9 @@ nlohmann::json RewindJson(const admin::HistoryResponse& rewind, const std::strin
           {"failed", rewind.failed()},
           {"inexact", rewind.inexact()},
           {"undo_at", FormatExactTime(rewind.began())},
-          {"is_complete", rewind.stopped_by().empty()}};
+          {"plan", std::to_string(rewind.began())},
+          {"is_outdated", rewind.is_outdated()},
+          {"is_complete", rewind.stopped_by().empty() && !rewind.is_outdated()}};
 }
 
 }  // namespace kvfs::tools

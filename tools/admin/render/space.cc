@@ -39,7 +39,9 @@ std::string ToText(const Space& space) {
     }
     text += "\n";
     for (const SpaceUser& user : part.largest) {
-      text += std::format("{:>22}  {}\n", FormatSize(user.bytes), Printable(user.command));
+      const std::string line =
+          user.command.empty() ? user.name + " (part of a repository or database)" : user.command;
+      text += std::format("{:>22}  {}\n", FormatSize(user.bytes), Printable(line));
     }
   }
   return text;

@@ -100,6 +100,17 @@ int64_t FractionOf(const std::ssub_match& digits) {
   return std::stoi((digits.str() + "000000").substr(0, 6));
 }
 
+// A day of the week is the last one before today.
+int DaysBack(std::string_view day, int weekday_today) {
+  constexpr std::array<std::string_view, 7> kDays{"sun", "mon", "tue", "wed", "thu", "fri", "sat"};
+  if (day.empty() || day == "today" || day == "yesterday") {
+    return day == "yesterday" ? 1 : 0;
+  }
+  day.remove_prefix(day.starts_with("last ") ? day.find(' ') + 1 : 0);
+  const auto weekday = static_cast<int>(std::ranges::find(kDays, day.substr(0, 3)) - kDays.begin());
+  return (weekday_today - weekday + 6) % 7 + 1;
+}
+
 Result<int64_t> ParseCalendarTime(std::string_view text, const std::string& words, int64_t now) {
   enum Group : uint8_t {
     kYear = 1,
@@ -117,7 +128,8 @@ Result<int64_t> ParseCalendarTime(std::string_view text, const std::string& word
     kZoneMinutes
   };
   static const std::regex kTime(
-      R"((?:(?:(\d{4})[-/]?(\d\d)[-/]?(\d\d)|(today|yesterday))(?:$|t|,? (?:at )?))?)"
+      R"((?:(?:(\d{4})[-/]?(\d\d)[-/]?(\d\d)|(today|yesterday|(?:last )?(?:mon|tues?|wed(?:nes)?|thu(?:rs)?|fri|sat(?:ur)?|sun)(?:day)?)))"
+      R"((?:$|t|,? (?:at )?))?)"
       R"((?:(\d\d?)(?::?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)?)? ?([ap]m)? ?)"
       R"((z|utc|gmt|([+-])(\d\d):?(\d\d)?)?)?)");
   std::smatch parts;
@@ -133,7 +145,7 @@ Result<int64_t> ParseCalendarTime(std::string_view text, const std::string& word
   date.tm_year = has_date ? NumberOf(parts[kYear]) - 1900 : today.tm_year;
   const int month = date.tm_mon = has_date ? NumberOf(parts[kMonth]) - 1 : today.tm_mon;
   date.tm_mday = has_date ? NumberOf(parts[kDayOfMonth]) : today.tm_mday;
-  int64_t shown = timegm(&date) - (parts[kDayName] == "yesterday" ? kSecondsPerDay : 0);
+  int64_t shown = timegm(&date) - DaysBack(parts.str(kDayName), today.tm_wday) * kSecondsPerDay;
   int64_t hour = NumberOf(parts[kHour]);
   if (date.tm_mon != month || hour > (parts[kHalf].matched ? 12 : 23) ||
       NumberOf(parts[kZoneHours]) > 14 ||
@@ -165,8 +177,11 @@ Result<int64_t> ParseTime(std::string_view text, int64_t now) {
   if (words == "now" || words == "yesterday") {
     return now - (words == "now" ? 0 : kSecondsPerDay * kSecondMicros);
   }
-  if (const auto span =
-          ParseSpan(words.substr(0, words.size() - (words.ends_with(" ago") ? 4 : 0)))) {
+  std::string length = words.substr(0, words.size() - (words.ends_with(" ago") ? 4 : 0));
+  if (std::regex_match(words, std::regex("last (hour|week|month|year)"))) {
+    length = "a " + words.substr(words.find(' ') + 1);
+  }
+  if (const auto span = ParseSpan(length)) {
     KVFS_ASSIGN_OR_RETURN(const int64_t micros, SpanMicros(text, *span));
     return now - micros;
   }

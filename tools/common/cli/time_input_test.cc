@@ -33,6 +33,10 @@ TEST_F(TimeInput, AcceptsWhatPeopleType) {
   }
   EXPECT_EQ(Parsed("yesterday 14:00"), "2026-11-30T13:00:00.000Z");
   EXPECT_EQ(Parsed("Yesterday"), "2026-11-30T12:00:00.000Z");
+  EXPECT_EQ(Parsed("Monday"), "2026-11-29T23:00:00.000Z");
+  EXPECT_EQ(Parsed("last tue at 14:00"), "2026-11-24T13:00:00.000Z");
+  EXPECT_EQ(Parsed("wednesday 9am"), "2026-11-25T08:00:00.000Z");
+  EXPECT_EQ(Parsed("last week"), "2026-11-24T12:00:00.000Z");
   EXPECT_EQ(Parsed("2026-07-01"), "2026-06-30T22:00:00.000Z");
   EXPECT_EQ(Parsed("12:00:00.25 am"), "2026-11-30T23:00:00.250Z");
 }

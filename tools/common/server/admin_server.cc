@@ -24,6 +24,12 @@ bool MayAsk(int fd) {
          (peer.uid == 0 || peer.uid == geteuid());
 }
 
+uint32_t ProcessOfPeer(int fd) {
+  ucred peer{};
+  socklen_t size = sizeof(peer);
+  return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 ? peer.pid : 0;
+}
+
 bool Admit(int fd) {
   const timeval patience{.tv_sec = kIdleSeconds, .tv_usec = 0};
   setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
@@ -49,6 +55,7 @@ AdminServer::AdminServer(std::string directory, Socket listener, ops::AdminServi
 AdminServer::~AdminServer() { RemoveSocket(directory_); }
 
 void AdminServer::Serve(int fd) {
+  const uint32_t pid = ProcessOfPeer(fd);
   for (;;) {
     Result<Bytes> request = ReceiveFrame(fd, ops::kMaxAdminRequestBytes + kAdminFrameOverhead);
     if (!request.ok()) {
@@ -58,7 +65,8 @@ void AdminServer::Serve(int fd) {
     AdminMessage message = UnwrapAdminMessage(*request);
     const Bytes answer =
         message.protocol == kProtocolVersion
-            ? WrapAdminMessage(env::posix::BlockingWait(service_->Serve(std::move(message.body))))
+            ? WrapAdminMessage(
+                  env::posix::BlockingWait(service_->Serve(std::move(message.body), pid)))
             : RefuseAdminMessage();
     if (!SendFrame(fd, answer).ok()) {
       return;

@@ -114,6 +114,7 @@ void Describe(const fs::ListedConflict& conflict, admin::Conflict* out) {
   out->set_kind(conflict.kind);
   out->set_time(conflict.time);
   out->set_repository(conflict.repository);
+  out->set_is_of_import(conflict.is_of_import);
   for (const fs::ListedVersion& version : conflict.versions) {
     admin::ConflictVersion* one = out->add_versions();
     one->set_epoch(version.dot.epoch);
@@ -364,8 +365,7 @@ Task<AdminResponse> FilesystemAdmin::Check(AdminRequest request) {
 Task<AdminResponse> FilesystemAdmin::Conflicts(admin::ConflictsRequest request) {
   constexpr size_t kMostListed = 1000;
   constexpr uint32_t kMostBytes = 1u << 20;
-  // A command sends this once before it settles anything, so that one undo takes all of it back.
-  if (request.only_count() && request.action() != admin::ConflictsRequest::LIST) {
+  if (request.begins_settling()) {
     const fs::Errno marked = co_await MarkBeforeSettling(vfs_, client_);
     if (!marked.ok()) {
       co_return ops::ErrorResponse(

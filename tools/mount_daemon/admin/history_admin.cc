@@ -1,11 +1,9 @@
 #include "tools/mount_daemon/admin/history_admin.h"
 
 #include <strings.h>
-#include <sys/stat.h>
 #include <algorithm>
 #include <array>
-#include <cctype>
-#include <cstring>
+#include <chrono>
 #include <ranges>
 #include <set>
 #include <utility>
@@ -16,130 +14,11 @@
 namespace kvfs::tools {
 namespace {
 
-using fs::history::History;
-using fs::history::RewindStep;
+using fs::history::RewindAction;
 
 constexpr size_t kMaxListedBytes = ops::kMaxAdminResponseBytes / 3;
 constexpr uint32_t kMaxListedVersions = 100'000;
-constexpr uint32_t kMaxListedGroups = 1000;
-// The plan of a large undo must not take as long as the undo.
-constexpr uint64_t kMaxPlannedSteps = 200;
-
-std::string WhyNotRestored(fs::Errno error) {
-  switch (error.value()) {
-    case ENODATA:
-      return "history has no version of that time";
-    case EEXIST:
-      return "another file is in the way";
-    case E2BIG:
-      return "its extended attributes were too large to keep";
-    case EBUSY:
-    case ESTALE:
-    case ENOTEMPTY:
-      return "it changed during the rewind";
-    case EALREADY:
-      return "it has other changes too, so it stays as it is";
-    case ENOMSG:
-      return "history has no such change to undo; `kvfs history` lists the changes, and `kvfs "
-             "rewind` also restores machine-local files";
-    case ETXTBSY:
-      return "a program has it open";
-    case EINTR:
-      return "the rewind was interrupted";
-    case ENOENT:
-      return "it did not exist at that time; `kvfs history` lists its versions";
-    case ENOTDIR:
-      return "a file is in the place of a directory on the way to it";
-    default:
-      return std::strerror(error.value());
-  }
-}
-
-using MachineNames = std::map<uint64_t, std::string>;
-
-std::string NameOfAuthor(uint64_t author, const MachineNames& names) {
-  const auto found = names.find(author);
-  return found != names.end() ? found->second : "machine " + std::to_string(author);
-}
-
-std::string InLowerCase(std::string word) {
-  std::ranges::transform(word, word.begin(),
-                         [](char c) { return static_cast<char>(std::tolower(c)); });
-  return word;
-}
-
-admin::HistoryItem ItemOf(const fs::pb::MomentReply::Version& version, const MachineNames& names) {
-  using fs::history::Entry;
-  const Entry& entry = version.entry();
-  admin::HistoryItem item;
-  item.set_path(version.path());
-  item.set_what(InLowerCase(Entry::Cause_Name(entry.cause())));
-  item.set_is_save(!S_ISDIR(entry.mode()) &&
-                   (version.is_name_reused() || entry.cause() == Entry::REPLACED ||
-                    entry.cause() == Entry::WRITTEN || entry.cause() == Entry::TRUNCATED));
-  item.set_mode(entry.mode());
-  item.set_size(entry.size());
-  item.set_since(entry.since());
-  item.set_until(entry.until());
-  item.set_machine(entry.machine().empty() ? NameOfAuthor(version.author(), names)
-                                           : entry.machine());
-  return item;
-}
-
-admin::HistoryItem ItemOf(const fs::pb::PathChange& change, const MachineNames& names) {
-  admin::HistoryItem item;
-  item.set_path(change.path());
-  item.set_to(change.to());
-  item.set_what(InLowerCase(fs::pb::PathChange::Kind_Name(change.kind())));
-  item.set_mode(change.mode());
-  item.set_until(change.wall_at());
-  item.set_machine(NameOfAuthor(change.author(), names));
-  return item;
-}
-
-admin::HistoryGroup GroupOf(const fs::pb::ChangeGroup& changes, const MachineNames& names) {
-  admin::HistoryGroup group;
-  group.set_author(changes.author());
-  group.set_first(changes.wall_first());
-  group.set_last(changes.wall_last());
-  group.set_machine(NameOfAuthor(changes.author(), names));
-  group.set_count(changes.count());
-  for (const fs::pb::PathChange& change : changes.changes()) {
-    *group.add_changes() = ItemOf(change, names);
-  }
-  return group;
-}
-
-admin::HistoryItem ItemOf(const RewindStep& step) {
-  admin::HistoryItem item;
-  item.set_path(step.path);
-  item.set_what(step.kind == RewindStep::Kind::kRestored ? "restored"
-                : step.error.ok()                        ? "removed"
-                                                         : "failed");
-  item.set_error(step.error.ok() ? "" : WhyNotRestored(step.error));
-  if (step.version != nullptr) {
-    item.set_mode(step.version->source.record.mode());
-    item.set_size(step.version->source.record.size());
-    item.set_since(step.version->since);
-    item.set_is_inexact(!step.version->is_exact);
-  }
-  return item;
-}
-
-Status InUse(const fs::history::FileInUse& file) {
-  const std::string user = !file.machine.has_value() ? "open on this machine"
-                           : file.machine->empty()   ? "locked on another machine"
-                                                     : "locked on " + Printable(*file.machine);
-  return Status::Busy(Printable(file.path.substr(1)) + " is " + user +
-                      ", and the rewind would replace what that program uses. Nothing was changed. "
-                      "Close the program, name a longer path, or use `kvfs rewind --to`");
-}
-
-// A path that one of the two stores does not know is no failure.
-template <typename T>
-bool IsFailure(const fs::FsResult<T>& result) {
-  return !result.ok() && result.error() != fs::Errno(ENOENT);
-}
+constexpr uint32_t kMaxListedSteps = 10'000;
 
 bool ChangesStore(const admin::HistoryRequest& request) {
   using admin::HistoryRequest;
@@ -148,6 +27,62 @@ bool ChangesStore(const admin::HistoryRequest& request) {
            request.action() == HistoryRequest::UNDO) &&
           !request.is_dry_run());
 }
+
+// People type whole seconds. And `last week` has just expired by the time that it arrives here.
+bool IsOutOfReach(int64_t at, const admin::HistoryStatus& status) {
+  using fs::history::kSecond;
+  const int64_t now =
+      std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  const bool is_period_full = now - status.since() >= status.keep_micros();
+  return at / kSecond + (is_period_full ? 1 : 0) < status.since() / kSecond;
+}
+
+// As many of a rewind's actions as fit into a reply. Those that take something away come first, and
+// the others cannot crowd them out.
+class ActionList {
+ public:
+  void Add(const RewindAction& action) {
+    if (action.kind == RewindAction::Kind::kUnchanged) {
+      return;
+    }
+    Part& part = parts_[PartOf(action)];
+    if (part.bytes < kMaxListedBytes / 2) {
+      constexpr size_t kBytesOfError = 150;
+      part.items.emplace_back(ItemOf(action), action.error);
+      part.bytes +=
+          part.items.back().first.ByteSizeLong() + (action.error.ok() ? 0 : kBytesOfError);
+    }
+  }
+
+  // `author` is as in WhyNotRestored().
+  void MoveTo(const std::string& author, admin::HistoryResponse* response) {
+    for (Part& part : parts_) {
+      for (auto& [item, error] : part.items) {
+        item.set_error(error.ok() ? "" : WhyNotRestored(error, author));
+        *response->add_items() = std::move(item);
+      }
+    }
+  }
+
+ private:
+  enum PartName : uint8_t { kRemoved, kReplaced, kBroughtBack, kNotable, kParts };
+  struct Part {
+    std::vector<std::pair<admin::HistoryItem, fs::Errno>> items;
+    size_t bytes = 0;
+  };
+
+  static PartName PartOf(const RewindAction& action) {
+    if (!action.error.ok() || (action.version != nullptr && !action.version->is_exact)) {
+      return kNotable;
+    }
+    if (action.kind == RewindAction::Kind::kRemoved) {
+      return kRemoved;
+    }
+    return action.displaced != nullptr ? kReplaced : kBroughtBack;
+  }
+
+  std::array<Part, kParts> parts_;
+};
 
 }  // namespace
 
@@ -169,7 +104,8 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
     co_return Status::Ok();
   }
   if (parts_.is_read_only && ChangesStore(*request)) {
-    co_return Status::InvalidArgument("the mount is read-only; use a writable one");
+    co_return Status::InvalidArgument(
+        "the mount is read-only; use a writable one, or pass `kvfs rewind` a --to outside of it");
   }
   if (!parts_.client->info().realm.is_everything()) {
     co_return Status::InvalidArgument(
@@ -210,13 +146,11 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
   }
   if (action == Request::UNDO && !(*reach)->uses_moments()) {
     co_return Status::InvalidArgument(
-        "a cluster of servers does not record the pauses between changes; use `kvfs rewind`");
+        "a cluster of servers does not record steps; use `kvfs rewind`");
   }
-  // People type whole seconds.
-  const bool reads_past =
-      action == Request::READ || action == Request::BROWSE || action == Request::REWIND;
-  if (reads_past && !parsed.before_merge &&
-      request->at() / fs::history::kSecond < response->status().since() / fs::history::kSecond) {
+  const bool reads_past = action == Request::READ || action == Request::BROWSE ||
+                          action == Request::REWIND || action == Request::LOCATE;
+  if (reads_past && !parsed.before_merge && IsOutOfReach(request->at(), response->status())) {
     response->set_is_out_of_reach(true);
     co_return Status::Ok();
   }
@@ -224,10 +158,10 @@ Task<Status> HistoryAdmin::Serve(const Request* request, Response* response) {
     co_return co_await Rewind(request, parsed, response);
   }
   if (action == Request::BROWSE) {
-    co_return co_await BrowseBoth(request, &parsed, response);
+    co_return co_await Browse(request, &parsed, response);
   }
   const fs::Errno done = co_await Query(request, &parsed, response);
-  if (done == fs::Errno(ENOENT) && action != Request::READ) {
+  if (done == fs::Errno(ENOENT) && !reads_past) {
     co_return Status::NotFound("it neither exists nor has a history");
   }
   co_return done.ok()
@@ -240,10 +174,7 @@ Task<Status> HistoryAdmin::SetPeriod(int64_t keep_micros) {
   if (keep_micros < 0) {
     co_return Status::InvalidArgument("the period is negative");
   }
-  fs::Errno set = co_await parts_.history->SetPeriod(keep_micros);
-  if (set.ok() && parts_.local != nullptr) {
-    set = co_await parts_.local->FollowPeriod();
-  }
+  const fs::Errno set = co_await folder_.SetPeriod(keep_micros);
   co_return set.ok() ? Status::Ok() : FromErrno(set).Annotate("cannot set the period");
 }
 
@@ -255,6 +186,8 @@ Result<fs::history::RewindRequest> HistoryAdmin::Parse(const Request& request) c
       .to = request.has_to() ? std::optional(request.to()) : std::nullopt,
       .to_names_file = request.to_names_file(),
       .is_dry_run = request.is_dry_run(),
+      .marks_plan = request.is_dry_run(),
+      .planned_at = request.planned_at() != 0 ? std::optional(request.planned_at()) : std::nullopt,
       .reader = parts_.user};
   if (request.machine().empty()) {
     return parsed;
@@ -275,37 +208,41 @@ Result<fs::history::RewindRequest> HistoryAdmin::Parse(const Request& request) c
                           "; choose one of " + list);
 }
 
-Task<fs::Errno> HistoryAdmin::List(const Request* request, Response* response) const {
+Task<fs::Errno> HistoryAdmin::List(const Request* request, Response* response) {
   const uint32_t limit = std::min(request->limit(), kMaxListedVersions);
   const MachineNames names = parts_.machines();
   std::vector<admin::HistoryItem> items;
   if (!request->omits_versions()) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto listing, co_await ListBoth(request->path(), limit));
+    KVFS_CO_ASSIGN_OR_RETURN(const auto listing,
+                             co_await folder_.List(request->path(), parts_.user, limit));
     response->set_count(listing.count);
     for (const fs::pb::MomentReply::Version& version : listing.newest) {
       items.push_back(ItemOf(version, names));
     }
   }
   size_t bytes = 0;
-  if (request->lists_groups() || request->lists_created()) {
-    const uint32_t max_groups = request->lists_groups() ? std::min(limit, kMaxListedGroups) : 0;
-    const uint32_t max_created = request->lists_created() ? limit : 0;
+  if (request->lists_steps()) {
     KVFS_CO_ASSIGN_OR_RETURN(
-        const auto changes,
-        co_await parts_.history->Changes(request->path(), parts_.user, max_groups, max_created));
-    for (const fs::pb::ChangeGroup& group : changes.groups()) {
+        const auto steps,
+        co_await folder_.ListSteps(request->path(), parts_.user, std::min(limit, kMaxListedSteps),
+                                   request->step()));
+    for (const fs::pb::StepSummary& step : steps.newest) {
       if (bytes < kMaxListedBytes) {
-        bytes += (*response->add_groups() = GroupOf(group, names)).ByteSizeLong();
+        bytes += (*response->add_steps() = StepMessageOf(step, names)).ByteSizeLong();
       }
     }
-    response->set_has_more_groups(changes.more() || bytes >= kMaxListedBytes);
-    if (request->lists_created()) {
-      response->set_count(response->count() + changes.count());
-      for (const fs::pb::PathChange& change : changes.created() | std::views::reverse) {
-        items.push_back(ItemOf(change, names));
-      }
-      std::ranges::stable_sort(items, {}, &admin::HistoryItem::until);
+    response->set_has_more_steps(steps.has_more || bytes >= kMaxListedBytes);
+  }
+  if (request->lists_created()) {
+    fs::pb::MomentRequest::Changes question;
+    *question.mutable_filter() = fs::history::FilterOf(request->path(), parts_.user);
+    question.set_max_created(limit);
+    KVFS_CO_ASSIGN_OR_RETURN(const auto changes, co_await parts_.history->Changes(question));
+    response->set_count(response->count() + changes.count());
+    for (const fs::pb::PathChange& change : changes.created() | std::views::reverse) {
+      items.push_back(ItemOf(change, names));
     }
+    std::ranges::stable_sort(items, {}, &admin::HistoryItem::until);
   }
   for (const admin::HistoryItem& item : items | std::views::reverse | std::views::take(limit)) {
     if (bytes < 2 * kMaxListedBytes) {
@@ -322,131 +259,63 @@ Task<fs::Errno> HistoryAdmin::Query(const Request* request,
   if (request->action() == Request::LIST) {
     co_return co_await List(request, response);
   }
-  if (request->action() == Request::LARGEST) {
+  if (request->action() == Request::LOCATE) {
+    co_return co_await Locate(parsed, response);
+  }
+  if (request->action() == Request::RECENT) {
+    KVFS_CO_ASSIGN_OR_RETURN(const auto reply, co_await history->RecentSteps());
+    const MachineNames names = parts_.machines();
+    for (const fs::pb::RecentStep& step : reply.recent() | std::views::reverse) {
+      *response->add_steps() = StepMessageOf(step, names);
+    }
+  } else if (request->action() == Request::LARGEST) {
     KVFS_CO_ASSIGN_OR_RETURN(
         const auto largest,
-        co_await history->Largest(parts_.user, std::min(request->limit(), kMaxListedGroups)));
+        co_await history->Largest(parts_.user, std::min(request->limit(), kMaxListedSteps)));
     for (const fs::pb::MomentReply::Version& version : largest.versions()) {
       *response->add_items() = ItemOf(version, {});
     }
   } else if (request->action() == Request::PURGE) {
-    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t count, co_await PurgeBoth(request->path()));
+    KVFS_CO_ASSIGN_OR_RETURN(const uint64_t count,
+                             co_await folder_.Purge(request->path(), parts_.user));
     response->set_count(count);
   } else if (request->action() == Request::READ) {
-    KVFS_CO_ASSIGN_OR_RETURN(auto piece, co_await ReadEither(parsed, request->offset()));
+    KVFS_CO_ASSIGN_OR_RETURN(auto piece, co_await folder_.Read(parsed, request->offset()));
     response->set_data(std::move(piece.bytes));
     admin::HistoryItem* const version = response->add_items();
     version->set_since(piece.since);
     version->set_is_inexact(!piece.is_exact);
   } else {
-    KVFS_CO_ASSIGN_OR_RETURN(const fs::history::Usage usage, co_await history->Measure());
-    fs::history::Usage local;
-    if (parts_.local != nullptr) {
-      KVFS_CO_ASSIGN_OR_RETURN(local, co_await parts_.local->Measure());
-    }
-    response->mutable_status()->set_entries(usage.entries + local.entries);
-    response->mutable_status()->set_bytes(usage.bytes + local.bytes);
+    KVFS_CO_ASSIGN_OR_RETURN(const fs::history::Usage usage, co_await folder_.Measure());
+    response->mutable_status()->set_entries(usage.entries);
+    response->mutable_status()->set_bytes(usage.bytes);
   }
   co_return fs::Errno();
 }
 
-Task<fs::FsResult<History::Listing>> HistoryAdmin::ListBoth(Bytes path, size_t limit) const {
-  auto shared = co_await parts_.history->List(path, parts_.user, limit);
-  if (parts_.local == nullptr || IsFailure(shared)) {
-    co_return shared;
-  }
-  History::Listing listing = shared.ok() ? *shared : History::Listing();
-  const fs::Errno listed = co_await parts_.local->List(path, limit, &listing);
-  if (!listed.ok() && (listed != fs::Errno(ENOENT) || !shared.ok())) {
-    co_return listed;
-  }
-  co_return listing;
+Task<fs::Errno> HistoryAdmin::Locate(const fs::history::RewindRequest* parsed, Response* response) {
+  KVFS_CO_ASSIGN_OR_RETURN(const auto found, co_await folder_.Locate(parsed));
+  admin::PastLocation* const location = response->mutable_location();
+  location->set_node(found.top.node);
+  location->set_moment(found.top.view.tag());
+  location->set_sweep(found.top.view.sweep());
+  location->set_ino(found.top.ref.ino);
+  location->set_home(found.top.ref.home);
+  location->set_is_local(found.is_local);
+  location->set_local_moment(found.local_tag);
+  response->set_shown_since(found.top.shown_since);
+  response->set_shown_until(found.top.shown_until);
+  co_return fs::Errno();
 }
 
-Task<fs::FsResult<uint64_t>> HistoryAdmin::PurgeBoth(Bytes path) const {
-  const auto shared = co_await parts_.history->Purge(path, parts_.user);
-  if (parts_.local == nullptr || IsFailure(shared)) {
-    co_return shared;
-  }
-  const auto local = co_await parts_.local->Purge(path);
-  if (!local.ok()) {
-    co_return IsFailure(local) ? local : shared;
-  }
-  co_return *local + (shared.ok() ? *shared : 0);
-}
-
-Task<fs::FsResult<History::Piece>> HistoryAdmin::ReadEither(
-    const fs::history::RewindRequest* request, uint64_t offset) const {
-  if (parts_.local != nullptr && request->node == 0) {  // a local name hides a shared one
-    auto local = co_await parts_.local->Read(*request, offset);
-    if (local.ok() || IsFailure(local)) {
-      co_return local;
-    }
-  }
-  co_return co_await parts_.history->Read(request, offset);
-}
-
-Task<fs::Errno> HistoryAdmin::RewindBoth(const fs::history::RewindRequest* request,
-                                         History::Rewound* outcome) const {
-  const fs::Errno shared = co_await parts_.history->Rewind(request, outcome);
-  if (parts_.local == nullptr || request->node != 0) {
-    co_return shared;
-  }
-  if (shared == fs::Errno(ENOENT) && !request->to.has_value()) {
-    co_return co_await parts_.local->Rewind(request, outcome);
-  }
-  KVFS_CO_RETURN_IF_ERROR(shared);
-  co_return co_await parts_.local->RewindBelow(request);
-}
-
-Task<fs::Errno> HistoryAdmin::UndoBoth(const Request* request, fs::history::RewindRequest undo,
-                                       History::Rewound* outcome) const {
-  fs::pb::ChangeGroup group;
-  group.set_author(request->group().author());
-  group.set_wall_first(request->group().first());
-  group.set_wall_last(request->group().last());
-  fs::history::RewindRequest shared = undo;
-  std::vector<Bytes> returned;  // the topmost directories that the undo brings back
-  std::set<fs::LocalHistory::Fingerprint> displaced;
-  if (parts_.local != nullptr) {
-    shared.has_local_names = std::bind_front(&fs::LocalHistory::HasNamesIn, parts_.local);
-    shared.report = [&](const RewindStep& step) {
-      if (step.is_new_directory &&
-          (returned.empty() || !step.path.starts_with(returned.back() + "/"))) {
-        returned.push_back(step.path);
-      }
-      if (step.displaced != nullptr && !S_ISDIR(step.displaced->record.mode())) {
-        displaced.insert(fs::LocalHistory::Fingerprint::Of(step.displaced->record));
-      }
-      undo.report(step);
-    };
-  }
-  const fs::Errno done =
-      co_await parts_.history->Undo(shared, request->has_group() ? &group : nullptr, outcome);
-  if (!done.ok() || parts_.local == nullptr) {
-    co_return done;
-  }
-  if (!returned.empty()) {
-    const fs::Errno below = co_await parts_.local->UndoBelow(undo, &returned, &outcome->undone);
-    KVFS_CO_RETURN_IF_ERROR(below);
-  }
-  co_return co_await parts_.local->UndoSharing(undo, &displaced, &outcome->undone);
-}
-
-Task<Status> HistoryAdmin::BrowseBoth(const Request* request,
-                                      const fs::history::RewindRequest* parsed,
-                                      Response* response) const {
+Task<Status> HistoryAdmin::Browse(const Request* request, const fs::history::RewindRequest* parsed,
+                                  Response* response) {
   constexpr uint32_t kMaxBrowsedNames = 10'000;
   const fs::history::NameRange range{.after = request->after_name(),
                                      .contains = request->name_contains(),
                                      .limit = std::min(request->limit(), kMaxBrowsedNames)};
   fs::history::PastEntries entries;
-  fs::Errno listed = co_await parts_.history->Browse(*parsed, &range, &entries);
-  if (parts_.local != nullptr && (listed.ok() || listed == fs::Errno(ENOENT))) {
-    // Last, because a local name hides a shared one.
-    const fs::Errno local = co_await parts_.local->Browse(*parsed, &range, &entries);
-    listed = local == fs::Errno(ENOENT) ? listed : local;
-  }
+  const fs::Errno listed = co_await folder_.Browse(parsed, &range, &entries);
   if (listed == fs::Errno(ENOENT)) {
     co_return Status::NotFound("there was no such directory at that time");
   }
@@ -463,20 +332,23 @@ Task<Status> HistoryAdmin::BrowseBoth(const Request* request,
   co_return Status::Ok();
 }
 
-void HistoryAdmin::Count(const RewindStep& step) {
+void HistoryAdmin::Count(const RewindAction& action) {
   const std::lock_guard lock(mutex_);
-  switch (step.kind) {
-    case RewindStep::Kind::kRestored:
+  switch (action.kind) {
+    case RewindAction::Kind::kRestored:
       counts_.set_restored(counts_.restored() + 1);
-      counts_.set_inexact(counts_.inexact() + (step.version->is_exact ? 0 : 1));
+      counts_.set_replaced(counts_.replaced() + (action.displaced != nullptr ? 1 : 0));
+      if (action.version != nullptr && !action.version->is_exact) {
+        counts_.set_inexact(counts_.inexact() + 1);
+      }
       break;
-    case RewindStep::Kind::kRemoved:
+    case RewindAction::Kind::kRemoved:
       counts_.set_removed(counts_.removed() + 1);
       break;
-    case RewindStep::Kind::kUnchanged:
+    case RewindAction::Kind::kUnchanged:
       counts_.set_unchanged(counts_.unchanged() + 1);
       break;
-    case RewindStep::Kind::kFailed:
+    case RewindAction::Kind::kFailed:
       counts_.set_failed(counts_.failed() + 1);
       break;
   }
@@ -508,43 +380,64 @@ Task<Status> HistoryAdmin::ObeyLists(const std::vector<std::string>* copies) con
   co_return Status::Ok();
 }
 
+Task<fs::FsResult<StepId>> HistoryAdmin::ChooseStep(const Request* request, Response* response) {
+  constexpr size_t kMaxNamedSteps = 3;
+  if (request->step() != 0) {
+    co_return request->step();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto choice,
+                           co_await folder_.ChooseStep(request->path(), parts_.user));
+  for (const auto& [step, minor] : choice.passed_over | std::views::take(kMaxNamedSteps)) {
+    (*response->add_passed_over() = StepMessageOf(step, parts_.machines()))
+        .set_minor(MinorOf(minor));
+  }
+  response->set_passed_over_count(choice.passed_over.size());
+  co_return choice.step;
+}
+
 Task<Status> HistoryAdmin::Rewind(const Request* request, fs::history::RewindRequest rewind,
                                   Response* response) {
-  const bool is_undo = request->action() == Request::UNDO;
+  const StepId own_step = StepScope::Current().id;
+  StepId step = 0;
+  if (request->action() == Request::UNDO) {
+    const fs::FsResult<StepId> chosen = co_await ChooseStep(request, response);
+    if (!chosen.ok() || *chosen == 0) {
+      co_return chosen.ok() ? Status::Ok() : FromErrno(chosen.error());
+    }
+    step = *chosen;
+    if (!rewind.is_dry_run) {
+      parts_.steps->End(step);  // what its program goes on to do is not undone
+    }
+  }
   const bool obeys_lists = rewind.to.has_value() && parts_.path_mover != nullptr;
   if (obeys_lists) {
-    const Status checked = co_await CheckTargetIsShared(*rewind.to);
-    KVFS_CO_RETURN_IF_ERROR(checked);
+    KVFS_CO_RETURN_IF_ERROR(co_await CheckTargetIsShared(*rewind.to));
   }
   if (is_rewinding_.exchange(true)) {
     co_return Status::Busy("another rewind is running on this mount; wait for it to end");
   }
   is_cancelled_ = false;
   rewind.is_cancelled = &is_cancelled_;
-  std::array<size_t, 2> listed_bytes{};  // ordinary steps must not crowd out the others
+  ActionList actions;
   std::vector<std::string> copies;
-  rewind.report = [&](const RewindStep& step) {
-    Count(step);
-    if (obeys_lists && !rewind.is_dry_run && step.kind == RewindStep::Kind::kRestored) {
-      copies.push_back(step.path);
-    }
-    admin::HistoryItem item = ItemOf(step);
-    size_t& bytes = listed_bytes[step.error.ok() && !item.is_inexact() ? 0 : 1];
-    if (step.kind != RewindStep::Kind::kUnchanged && bytes < kMaxListedBytes) {
-      bytes += item.ByteSizeLong();
-      *response->add_items() = std::move(item);
-    }
-    if (is_undo && rewind.is_dry_run &&
-        std::cmp_greater_equal(response->items_size(), kMaxPlannedSteps)) {
-      is_cancelled_ = true;
+  rewind.report = [&](const RewindAction& action) {
+    Count(action);
+    actions.Add(action);
+    if (obeys_lists && !rewind.is_dry_run && action.kind == RewindAction::Kind::kRestored) {
+      copies.push_back(action.path);
     }
   };
   fs::history::History::Rewound outcome;
-  auto running = is_undo ? UndoBoth(request, rewind, &outcome) : RewindBoth(&rewind, &outcome);
+  auto running =
+      step != 0 ? folder_.Undo(rewind, step, &outcome) : folder_.Rewind(&rewind, &outcome);
   const fs::Errno done = co_await running;
-  if (is_undo) {
-    *response->add_groups() = GroupOf(outcome.undone, parts_.machines());
+  std::string author;
+  if (step != 0) {
+    const admin::HistoryStep& undone = *response->add_steps() =
+        StepMessageOf(outcome.undone, parts_.machines());
+    author = undone.is_foreign() ? undone.machine() : "";
   }
+  actions.MoveTo(author, response);
   {
     const std::lock_guard lock(mutex_);
     response->MergeFrom(std::exchange(counts_, {}));
@@ -552,15 +445,21 @@ Task<Status> HistoryAdmin::Rewind(const Request* request, fs::history::RewindReq
   const Status obeyed = co_await ObeyLists(&copies);
   is_rewinding_ = false;
   KVFS_CO_RETURN_IF_ERROR(obeyed);
-  KVFS_CO_RETURN_IF_ERROR(outcome.in_use.has_value() ? InUse(*outcome.in_use) : Status::Ok());
+  if (outcome.in_use.has_value()) {
+    co_return InUseError(*outcome.in_use);
+  }
+  response->set_own_step(response->restored() + response->removed() > 0 ? own_step : 0);
   response->set_began(outcome.began);
   response->set_undo_path(outcome.undo_path);
   response->set_shown_since(outcome.shown_since);
   response->set_shown_until(outcome.shown_until);
-  response->set_stopped_by(done.ok() ? "" : WhyNotRestored(done));
-  co_return done.ok() || response->count() > 0
-      ? Status::Ok()
-      : Status(FromErrno(done).code(), response->stopped_by());
+  response->set_is_outdated(done == fs::history::kNotConfirmed && response->count() == 0);
+  if (done.ok() || response->is_outdated()) {
+    co_return Status::Ok();
+  }
+  response->set_stopped_by(WhyNotRestored(done));
+  co_return response->count() > 0 ? Status::Ok()
+                                  : Status(FromErrno(done).code(), response->stopped_by());
 }
 
 }  // namespace kvfs::tools

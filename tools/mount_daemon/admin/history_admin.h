@@ -3,12 +3,12 @@
 
 #include <atomic>
 #include <functional>
-#include <map>
 #include <mutex>
-#include "fs/history/restore/history.h"
-#include "fs/local/local_history.h"
+#include "fs/local/folder_history.h"
 #include "fs/local/path_mover.h"
+#include "fs/mount/step_tracker.h"
 #include "kvcore/ops/admin_service.h"
+#include "tools/mount_daemon/admin/history_messages.h"
 
 namespace kvfs::tools {
 
@@ -17,8 +17,8 @@ class HistoryAdmin final : public ops::AdminHandler {
   struct Parts {
     fs::history::History* history = nullptr;
     client::Client* client = nullptr;
-    // Returns the names of the machines by node. This one is also node 0.
-    std::function<std::map<uint64_t, std::string>()> machines;
+    fs::StepTracker* steps = nullptr;
+    std::function<MachineNames()> machines;
     fs::Credentials user;  // of the daemon, in stored ids
     bool is_read_only = false;
     // Only a local-first mount has these two.
@@ -41,26 +41,21 @@ class HistoryAdmin final : public ops::AdminHandler {
   Result<fs::history::RewindRequest> Parse(const Request& request) const;
   Task<fs::Errno> Query(const Request* request, const fs::history::RewindRequest* parsed,
                         Response* response);
-  Task<fs::Errno> List(const Request* request, Response* response) const;
+  Task<fs::Errno> List(const Request* request, Response* response);
   // Also serves UNDO.
   Task<Status> Rewind(const Request* request, fs::history::RewindRequest rewind,
                       Response* response);
-  // These cover the shared and the machine-local files.
-  Task<fs::FsResult<fs::history::History::Listing>> ListBoth(Bytes path, size_t limit) const;
-  Task<fs::FsResult<uint64_t>> PurgeBoth(Bytes path) const;
-  Task<fs::FsResult<fs::history::History::Piece>> ReadEither(
-      const fs::history::RewindRequest* request, uint64_t offset) const;
-  Task<fs::Errno> RewindBoth(const fs::history::RewindRequest* request,
-                             fs::history::History::Rewound* outcome) const;
-  Task<fs::Errno> UndoBoth(const Request* request, fs::history::RewindRequest undo,
-                           fs::history::History::Rewound* outcome) const;
-  Task<Status> BrowseBoth(const Request* request, const fs::history::RewindRequest* parsed,
-                          Response* response) const;
+  // Returns 0 if there is nothing to undo.
+  Task<fs::FsResult<StepId>> ChooseStep(const Request* request, Response* response);
+  Task<fs::Errno> Locate(const fs::history::RewindRequest* parsed, Response* response);
+  Task<Status> Browse(const Request* request, const fs::history::RewindRequest* parsed,
+                      Response* response);
   Task<Status> CheckTargetIsShared(std::string to) const;
   Task<Status> ObeyLists(const std::vector<std::string>* copies) const;
-  void Count(const fs::history::RewindStep& step);
+  void Count(const fs::history::RewindAction& action);
 
   const Parts parts_;
+  fs::FolderHistory folder_{parts_.history, parts_.local};
   std::atomic<bool> is_rewinding_{false};
   std::atomic<bool> is_cancelled_{false};
   std::mutex mutex_;  // guards the next

@@ -100,6 +100,11 @@ Task<Status> LocalAdmin::Serve(const admin::LocalRequest* request, admin::LocalS
   }
   std::erase_if(*entries,
                 [&](const auto& entry) { return request->only_stranded() && !entry.is_stranded; });
+  if (request->has_confirmed_count() && entries->size() > request->confirmed_count()) {
+    co_return Status::Busy(
+        "there are more machine-local names now than were shown. Nothing was deleted; run the "
+        "command again");
+  }
   status->set_count(entries->size());
   status->set_stranded(std::ranges::count_if(*entries, &fs::LocalPaths::Entry::is_stranded));
   status->set_hiding(std::ranges::count_if(*entries, &fs::LocalPaths::Entry::hides_shared));

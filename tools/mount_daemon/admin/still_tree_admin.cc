@@ -58,10 +58,14 @@ Task<fs::Errno> StillTreeAdmin::Serve(const admin::StillTreeRequest* request,
       !request->is_local() && stand_ins_.contains(request->moment())) {
     stand_ins = stand_ins_.at(request->moment());
   }
-  fs::StillTree tree(store, parts_.env, request->moment(), &stand_ins);
+  fs::pb::MomentView moment;
+  moment.set_tag(request->moment());
+  moment.set_sweep(request->sweep());
+  fs::StillTree tree(store, parts_.env, request->node(), moment, &stand_ins);
   const fs::InodeRef ref{.ino = request->ino(), .home = request->home()};
   if (request->action() == Request::FIND) {
-    KVFS_CO_ASSIGN_OR_RETURN(const auto entry, co_await tree.Find(request->path()));
+    auto finding = ref.ino != 0 ? tree.Load(ref) : tree.Find(request->path());
+    KVFS_CO_ASSIGN_OR_RETURN(const auto entry, co_await finding);
     AddEntry(entry, response);
   } else if (request->action() == Request::LIST) {
     KVFS_CO_ASSIGN_OR_RETURN(const auto page, co_await tree.List(ref, request->offset()));

@@ -36,7 +36,7 @@ async function runCommand(method, name, parameters) {
 // `messages`.
 export const look = (name, path, value) => runCommand("GET", name, { path, value });
 export const dryRun = (name, path, value) => runCommand("GET", name, { path, value, dry_run: 1 });
-export const act = (name, path, value) => runCommand("POST", name, { path, value });
+export const act = (name, path, value, plan) => runCommand("POST", name, { path, value, plan });
 
 export const listFolders = () => requestJson("folders");
 export const listDirectory = (parameters) => requestJson(`list?${queryString(parameters)}`);

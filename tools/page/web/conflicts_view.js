@@ -2,7 +2,7 @@
 
 import { act, dryRun, look } from "./api.js";
 import { diffBlock, isPicture, picture } from "./content.js";
-import { confirmAction, shortList } from "./dialog.js";
+import { OUTDATED, confirmAction, shortList } from "./dialog.js";
 import { button, fill, h, link, name, set, textBlock, whenReady } from "./dom.js";
 import { plural, size, when } from "./format.js";
 import { baseName, relativeTo } from "./names.js";
@@ -14,13 +14,11 @@ const KEEP = {
   command: "keep",
   label: "Keep this version",
   effect: "The file will have this version's content, and the other versions will be removed.",
-  dropsVersions: true,
 };
 const NEWEST = {
   command: "newest",
   label: "Keep the newest",
   effect: "The version that has the file's name will stay, and the copies will be removed.",
-  dropsVersions: true,
 };
 const KEEP_BOTH = {
   command: "keep-both",
@@ -56,12 +54,16 @@ function leftList(folder, result) {
 
 /**
  * `result()` gives elements that show the outcome.
- * `isAsShown()` tells whether the versions are still those that the person has compared.
+ * `compared` is the plan of the versions that the person has looked at.
  */
-function resolve(folder, { command, label, effect, dropsVersions }, path, { result, isAsShown } = {}) {
+function resolve(folder, { command, label, effect }, path, { result, compared } = {}) {
   let plan;
   async function explain() {
     plan = (await dryRun(command, path)).json;
+    if (compared && plan.plan !== compared) {
+      document.dispatchEvent(new Event("acted"));  // shows the versions as they are now
+      return { content: h("p.warn", "This has changed since it was shown. Look at it again."), isPossible: false };
+    }
     if (plan.resolved.length === 0) {
       return { content: [h("p", "Nothing can be settled this way."), leftList(folder, plan)], isPossible: false };
     }
@@ -75,15 +77,11 @@ function resolve(folder, { command, label, effect, dropsVersions }, path, { resu
       ],
     };
   }
-  async function hasChanged() {
-    const { json: latest } = await dryRun(command, path);
-    return JSON.stringify(latest) !== JSON.stringify(plan) || (await isAsShown?.()) === false;
-  }
   async function perform() {
-    if (dropsVersions && await hasChanged()) {
-      throw new Error("This has changed since it was shown, so nothing was done. Look at it again.");
+    const { json: done } = await act(command, path, undefined, plan.plan);
+    if (done.is_outdated) {
+      return OUTDATED;
     }
-    const { json: done } = await act(command, path);
     const summary = `Settled ${plural(done.resolved.length, "conflict")}.`;
     return done.left.length === 0 ? summary : [h("p", summary), leftList(folder, done)];
   }
@@ -91,14 +89,14 @@ function resolve(folder, { command, label, effect, dropsVersions }, path, { resu
 }
 
 /** `sign` is that of the side's lines in the diff, if there is one. */
-function sideCard(folder, side, sign, isAsShown) {
+function sideCard(folder, side, sign, compared) {
   const machine = side.machine || "an unknown machine";
   return h("div.side",
     h("p", h("b", name(machine)), sign && h(sign === "+" ? "span.badge.good" : "span.badge.bad", sign)),
     isPicture(side.path) && picture(side.path),
     h("p.soft", `${when(side.time)} · ${size(side.size)}`),
     h("p.soft", link({ view: "file", folder, path: side.path }, name(baseName(side.path)))),
-    button(KEEP.label, () => resolve(folder, KEEP, side.path, { isAsShown }), machine));
+    button(KEEP.label, () => resolve(folder, KEEP, side.path, { compared }), machine));
 }
 
 const readDiff = async (path) => (await look("diff", path)).text;
@@ -120,10 +118,9 @@ function comparison(folder, item) {
   const isCompared = mayBeText && item.sides.every((side) => side.size <= MAX_COMPARED_BYTES);
   const merged = async () => isCompared && [h("h3", "The merged file"), textBlock((await look("merged", item.path)).text)];
   const diff = isCompared && readDiff(item.path);
-  const isAsShown = async () => !isCompared || await diff === await readDiff(item.path);
   const signOf = (index) => isCompared && (index === 0 ? "+" : "−");
   return [
-    h("div.sides", item.sides.map((side, index) => sideCard(folder, side, signOf(index), isAsShown))),
+    h("div.sides", item.sides.map((side, index) => sideCard(folder, side, signOf(index), item.plan))),
     isCompared && whenReady(diff.then(differences)),
     mayBeText && !isCompared && h("p.soft", "These versions are too large to compare here."),
     h("div.bar", mayBeText && choose(MERGE, merged), choose(KEEP_BOTH)),

@@ -17,10 +17,13 @@ export function announce(text) {
   noticeTimer = setTimeout(() => notice.replaceChildren(), NOTICE_MILLIS);
 }
 
+/** What `perform()` gives if it has done nothing, because the files are no longer as shown. */
+export const OUTDATED = Symbol("outdated");
+
 /**
  * Asks, and then acts.
  * `explain()` gives the `content` to show, and `isPossible: false` if there is nothing to confirm.
- * `perform()` gives a sentence to announce, or else elements that stay in the dialog to be read.
+ * `perform()` gives a sentence to announce, OUTDATED to ask again, or else elements that stay in the dialog to be read.
  */
 export async function confirmAction({ title, label, isDangerous = false, explain, perform }) {
   const body = set(h("div.stack", h("p.soft", "Checking what this would do…")), { ariaLive: "polite" });
@@ -49,25 +52,33 @@ export async function confirmAction({ title, label, isDangerous = false, explain
     if (typeof outcome === "string") {
       dialog.close();
       announce(outcome);
+    } else if (outcome === OUTDATED) {
+      cancel.disabled = false;
+      confirm.textContent = label;
+      await ask(h("p.warn", "This has changed since it was shown, so nothing was done."));
     } else {
       finish(outcome);
     }
     document.dispatchEvent(new Event("acted"));
   }
 
+  async function ask(notice) {
+    const { content, isPossible = true } = await Promise.try(explain).catch((error) => ({
+      content: errorText(error),
+      isPossible: false,
+    }));
+    if (isPossible) {
+      fill(body, notice, content);
+      confirm.disabled = false;
+    } else if (dialog.open) {
+      finish([notice, content]);
+    }
+  }
+
   dialog.append(h("div.stack", h("h2", title), body, h("footer.bar", cancel, confirm)));
   document.body.append(dialog);
   dialog.showModal();
-  const { content, isPossible = true } = await Promise.try(explain).catch((error) => ({
-    content: errorText(error),
-    isPossible: false,
-  }));
-  if (isPossible) {
-    fill(body, content);
-    confirm.disabled = false;
-  } else if (dialog.open) {
-    finish(content);
-  }
+  await ask();
 }
 
 /** Returns an `explain` for an action that has no dry run. */

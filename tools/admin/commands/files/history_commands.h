@@ -13,7 +13,8 @@ struct HistoryFlags {
   std::optional<std::string> at;
   std::optional<std::string> keep;
   std::optional<std::string> to;
-  std::optional<std::string> id;  // of the group to undo
+  std::optional<std::string> id;    // of a step
+  std::optional<std::string> plan;  // as a dry run has printed it
   std::string machine;
   bool before_merge = false;
   uint32_t limit = 100;
@@ -21,6 +22,7 @@ struct HistoryFlags {
   bool print = false;
   bool diff = false;
   bool only_groups = false;
+  bool versions = false;
   bool dry_run = false;
   bool yes = false;
   bool json = false;

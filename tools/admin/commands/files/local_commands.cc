@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <cstring>
+#include <optional>
 
 #include "kvcore/base/plural.h"
 #include "tools/admin/commands/files/vault_visit.h"
@@ -32,7 +33,8 @@ Result<MountedPath> LocateOnlyMount() {
 }
 
 Result<admin::LocalStatus> AskLocal(const MountedPath& place, admin::LocalRequest::Action action,
-                                    const LocalFlags& flags) {
+                                    const LocalFlags& flags,
+                                    std::optional<uint64_t> confirmed_count = std::nullopt) {
   KVFS_ASSIGN_OR_RETURN(const bool is_local_first, IsLocalFirst(place.data_directory));
   if (!is_local_first) {
     return Status::InvalidArgument(
@@ -44,6 +46,9 @@ Result<admin::LocalStatus> AskLocal(const MountedPath& place, admin::LocalReques
   request.mutable_local()->set_path(PathInMount(place.path));
   request.mutable_local()->set_only_stranded(flags.only_stranded);
   request.mutable_local()->set_is_dry_run(flags.dry_run);
+  if (confirmed_count.has_value()) {
+    request.mutable_local()->set_confirmed_count(*confirmed_count);
+  }
   KVFS_ASSIGN_OR_RETURN(const ops::AdminResponse response, Ask(place.data_directory, request));
   return response.local();
 }
@@ -106,7 +111,48 @@ Status ConfirmTake(const MountedPath& place) {
              : Status::InvalidArgument("you have declined; nothing was changed");
 }
 
+void PrintLocalEntries(const admin::LocalStatus& local, const std::string& mountpoint) {
+  for (const admin::LocalEntry& entry : local.entries()) {
+    PrintLine(Printable(mountpoint + entry.path()) +
+              (entry.is_directory() ? "/  " + Plural(entry.files(), "file") + ", " : "  ") +
+              FormatSize(entry.bytes()) + (entry.is_stranded() ? "; stranded" : "") +
+              (entry.hides_shared() ? "; hides a shared name" : ""));
+  }
+}
+
 }  // namespace
+
+Result<int> LocalCleanCommand(const LocalFlags& flags) {
+  KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, /*follows_link=*/false));
+  const bool asks = !flags.dry_run && !flags.yes && !flags.json && CanAsk();
+  admin::LocalStatus local;
+  if (asks || flags.dry_run) {
+    KVFS_ASSIGN_OR_RETURN(local, AskLocal(place, admin::LocalRequest::LIST, flags));
+  }
+  if (asks && local.count() > 0) {
+    PrintLocalEntries(local, place.mountpoint);
+    if (!Confirm("Delete " + Plural(local.count(), "machine-local name") +
+                     " and their history? No other machine has a copy.",
+                 /*default_answer=*/false)) {
+      return Status::InvalidArgument("you have declined; nothing was changed");
+    }
+  }
+  if (!flags.dry_run) {
+    const auto confirmed = asks ? std::optional(local.count()) : std::nullopt;
+    KVFS_ASSIGN_OR_RETURN(local, AskLocal(place, admin::LocalRequest::CLEAN, flags, confirmed));
+  }
+  if (flags.json) {
+    PrintJson(LocalJson(local, place.mountpoint));
+    return kExitOk;
+  }
+  if (!asks) {
+    PrintLocalEntries(local, place.mountpoint);
+  }
+  PrintLine(
+      Plural(local.count(), "machine-local name") +
+      (flags.dry_run ? " would be removed. This was a dry run; nothing has changed." : " removed"));
+  return kExitOk;
+}
 
 Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes) {
   KVFS_ASSIGN_OR_RETURN(const MountedPath place, LocatePath(flags.path, /*follows_link=*/false));
@@ -140,28 +186,21 @@ Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes) {
   return kExitOk;
 }
 
-Result<int> LocalCommand(const LocalFlags& flags, bool removes) {
-  KVFS_ASSIGN_OR_RETURN(const MountedPath place,
-                        removes || !flags.path.empty()
-                            ? LocatePath(flags.path, /*follows_link=*/false)
-                            : LocateOnlyMount());
+Result<int> LocalListCommand(const LocalFlags& flags) {
   KVFS_ASSIGN_OR_RETURN(
-      const admin::LocalStatus local,
-      AskLocal(place, removes ? admin::LocalRequest::CLEAN : admin::LocalRequest::LIST, flags));
+      const MountedPath place,
+      !flags.path.empty() ? LocatePath(flags.path, /*follows_link=*/false) : LocateOnlyMount());
+  KVFS_ASSIGN_OR_RETURN(const admin::LocalStatus local,
+                        AskLocal(place, admin::LocalRequest::LIST, flags));
   const bool are_lists_good = local.list_errors().empty() && local.own_list_error().empty();
-  const int code = removes || are_lists_good ? kExitOk : kExitProblems;
+  const int code = are_lists_good ? kExitOk : kExitProblems;
   if (flags.json) {
     PrintJson(LocalJson(local, place.mountpoint));
     return code;
   }
-  for (const admin::LocalEntry& entry : local.entries()) {
-    PrintLine(Printable(place.mountpoint + entry.path()) +
-              (entry.is_directory() ? "/  " + Plural(entry.files(), "file") + ", " : "  ") +
-              FormatSize(entry.bytes()) + (entry.is_stranded() ? "; stranded" : "") +
-              (entry.hides_shared() ? "; hides a shared name" : ""));
-  }
-  PrintLine(Plural(local.count(), "machine-local name") + (removes ? " removed" : ""));
-  if (!removes && local.stranded() > 0) {
+  PrintLocalEntries(local, place.mountpoint);
+  PrintLine(Plural(local.count(), "machine-local name"));
+  if (local.stranded() > 0) {
     PrintLine(
         "A stranded name returns when you create its directory again; `kvfs local clean --stranded "
         "PATH` deletes it.");

@@ -16,8 +16,9 @@ struct LocalFlags {
   bool yes = false;
 };
 
-// Lists the machine-local names, and if `removes` deletes them. Returns the exit code.
-Result<int> LocalCommand(const LocalFlags& flags, bool removes);
+// These two list and delete the machine-local names. They return the exit code.
+Result<int> LocalListCommand(const LocalFlags& flags);
+Result<int> LocalCleanCommand(const LocalFlags& flags);
 
 // Makes the path machine-local if `takes`, and else shared. Returns the exit code.
 Result<int> LocalMoveCommand(const LocalFlags& flags, bool takes);

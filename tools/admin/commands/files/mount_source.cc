@@ -11,6 +11,7 @@
 #include "fs/local/local_numbers.h"
 #include "fs/local/spool_name.h"
 #include "fs/model/groups.h"
+#include "fs/model/own_names.h"
 #include "fs/model/types.h"
 #include "tools/admin/commands/files/copy_commands.h"
 #include "tools/admin/connect/ask.h"
@@ -111,6 +112,19 @@ Result<std::unique_ptr<MountSource>> MountSource::Hold(const std::string& data,
   return source;
 }
 
+Result<std::unique_ptr<MountSource>> MountSource::OfPast(const std::string& data,
+                                                         const std::string& path,
+                                                         const admin::PastLocation& location) {
+  std::unique_ptr<MountSource> source(new MountSource(data, path));
+  source->past_ = location;
+  source->moment_ = location.moment();
+  source->local_moment_ = location.is_local() ? location.moment() : location.local_moment();
+  if (location.local_moment() != 0) {
+    KVFS_RETURN_IF_ERROR(source->ListShadows());
+  }
+  return source;
+}
+
 MountSource::~MountSource() {
   (void)Release();  // the error that has ended the backup is the one to report
 }
@@ -135,9 +149,11 @@ Status MountSource::HoldLocalFiles() {
   question.set_action(StillTreeRequest::TAKE_MOMENT);
   KVFS_ASSIGN_OR_RETURN(const auto held, AskAbout(root, question));
   local_moment_ = held.moment();
-  if (local_moment_ == 0) {
-    return Status::Ok();
-  }
+  return local_moment_ != 0 ? ListShadows() : Status::Ok();
+}
+
+Status MountSource::ListShadows() {
+  const File root{.ino = fs::kRootIno, .home = fs::kRootIno, .is_local = true};
   KVFS_ASSIGN_OR_RETURN(const std::vector<File> shadows, ListStored(root));
   for (const File& shadow : shadows) {
     shadows_[shadow.entry.name()] = shadow;
@@ -166,6 +182,10 @@ Result<admin::StillTreeResponse> MountSource::AskAbout(const File& file,
                                                        StillTreeRequest question) {
   question.set_is_local(file.is_local);
   question.set_moment(file.is_local ? local_moment_ : moment_);
+  if (past_.has_value() && file.is_local == past_->is_local()) {
+    question.set_node(past_->node());
+    question.set_sweep(past_->sweep());
+  }
   question.set_ino(file.ino);
   question.set_home(file.home);
   ops::AdminRequest request;
@@ -182,6 +202,16 @@ Status MountSource::CheckAccess(const File& file) const {
   if (geteuid() == 0 || geteuid() == file.entry.uid()) {
     return Status::Ok();
   }
+  if (past_.has_value()) {  // the kernel knows nothing of it
+    const bool is_of_group = getegid() == file.entry.gid();
+    const uint32_t bits = (S_IROTH | (S_ISDIR(file.entry.mode()) ? S_IXOTH : 0))
+                          << (is_of_group ? 3 : 0);
+    const bool has_acl =
+        std::ranges::contains(file.entry.xattrs(), "system.posix_acl_access", &backup::Xattr::name);
+    return (file.entry.mode() & bits) == bits && !has_acl
+               ? Status::Ok()
+               : ErrnoStatus("cannot read " + path_ + file.path, EACCES);
+  }
   const int needed = S_ISDIR(file.entry.mode()) ? R_OK | X_OK : R_OK;
   if (faccessat(AT_FDCWD, (top_ + file.path).c_str(), needed, AT_EACCESS) != 0) {
     return ErrnoStatus("cannot read " + path_ + file.path, errno);
@@ -192,14 +222,19 @@ Status MountSource::CheckAccess(const File& file) const {
 Result<Source::File> MountSource::Top() {
   StillTreeRequest question;
   question.set_action(StillTreeRequest::FIND);
-  const bool is_local = !local_top_.empty();
-  question.set_path(is_local ? local_top_ : PathInMount(top_));
-  KVFS_ASSIGN_OR_RETURN(const auto found, AskAbout({.is_local = is_local}, question));
+  const admin::PastLocation past = past_.value_or(admin::PastLocation());
+  const bool is_local = !local_top_.empty() || past.is_local();
+  if (!past_.has_value()) {
+    question.set_path(is_local ? local_top_ : PathInMount(top_));
+  }
+  KVFS_ASSIGN_OR_RETURN(
+      const auto found,
+      AskAbout({.ino = past.ino(), .home = past.home(), .is_local = is_local}, question));
   if (found.entries_size() != 1) {
     return Status::IoError("the daemon sent no entry for " + path_);
   }
   KVFS_ASSIGN_OR_RETURN(File top, ParseSourceFile(found.entries(0)));
-  if (!S_ISDIR(top.entry.mode())) {
+  if (!S_ISDIR(top.entry.mode()) && !past_.has_value()) {
     return ErrnoStatus("cannot back up " + path_, ENOTDIR);
   }
   top.is_local = is_local;
@@ -218,7 +253,10 @@ Result<std::vector<Source::File>> MountSource::ListStored(const File& directory)
     for (const admin::StillTreeResponse::Entry& listed : page.entries()) {
       KVFS_ASSIGN_OR_RETURN(File file, ParseSourceFile(listed));
       file.is_local = directory.is_local;
-      if (file.is_local || !left_out_.contains(file.ino)) {
+      const bool is_outside_of_history =
+          past_.has_value() && directory.ino == fs::kRootIno &&
+          (file.entry.name() == fs::kTrashName || file.entry.name() == fs::kSnapshotsName);
+      if (file.is_local || !(left_out_.contains(file.ino) || is_outside_of_history)) {
         files.push_back(std::move(file));
       }
     }

@@ -5,6 +5,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -18,6 +19,10 @@ class MountSource final : public Source {
   // `path` is absolute, and lies in the mount of the data directory `data`.
   static Result<std::unique_ptr<MountSource>> Hold(const std::string& data,
                                                    const std::string& path);
+  // The same for a file or directory as it was.
+  static Result<std::unique_ptr<MountSource>> OfPast(const std::string& data,
+                                                     const std::string& path,
+                                                     const admin::PastLocation& location);
   MountSource(const MountSource&) = delete;
   MountSource& operator=(const MountSource&) = delete;
   ~MountSource() override;
@@ -41,6 +46,7 @@ class MountSource final : public Source {
 
   Status TakeSnapshot();
   Status HoldLocalFiles();
+  Status ListShadows();
   // Lists a directory in its own store, without the paths.
   Result<std::vector<File>> ListStored(const File& directory);
   // Gives a private file the content that it has in the local store.
@@ -51,6 +57,7 @@ class MountSource final : public Source {
   const std::string data_;
   const std::string path_;
   std::string top_;  // `path_`, or the snapshot
+  std::optional<admin::PastLocation> past_;
   int64_t moment_ = 0;
   int64_t local_moment_ = 0;
   std::string local_top_;                // the path in the local store, if `path_` is machine-local

@@ -4,9 +4,11 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
+#include "kvcore/base/hash.h"
 #include "kvcore/base/plural.h"
 #include "tools/admin/commands/files/conflicts_command.h"
 #include "tools/admin/conflicts/conflict_items.h"
@@ -41,8 +43,7 @@ Result<admin::ConflictsResponse> OpenConflictsAt(const MountedPath& place) {
 // Has the daemon put the present into history, with the edits of the last seconds.
 Status AnnounceSettling(const std::string& data_directory) {
   ops::AdminRequest request;
-  request.mutable_conflicts()->set_only_count(true);
-  request.mutable_conflicts()->set_action(admin::ConflictsRequest::KEEP_BOTH);
+  request.mutable_conflicts()->set_begins_settling(true);
   return Ask(data_directory, request).status();
 }
 
@@ -109,13 +110,23 @@ std::string WhyNotFor(const ConflictItem& item, ResolveChoice choice) {
   return "";
 }
 
-std::vector<std::string> StampsOf(const ConflictItem& item) {
-  std::vector<std::string> stamps;
-  for (const ConflictSide& side : item.sides) {
-    const Result<StampedFile> file = StampFile(side.path);
-    stamps.push_back(file.ok() ? file->stamp.SerializeAsString() : "");
+// Returns a word that changes with any version of the items.
+std::string PlanOf(std::span<const ConflictItem> items) {
+  constexpr size_t kPlanBytes = 8;
+  std::string stamps;
+  for (const ConflictItem& item : items) {
+    stamps += item.path + '\0' + std::to_string(item.conflicts);
+    for (const ConflictSide& side : item.sides) {
+      // The latest commits of a database are in its log.
+      for (const std::string& path : {side.path, side.path + "-wal"}) {
+        const Result<StampedFile> file = StampFile(path);
+        if (file.ok() && (path == side.path || file->stamp.size() > 0)) {
+          stamps += path + '\0' + file->stamp.SerializeAsString();
+        }
+      }
+    }
   }
-  return stamps;
+  return ToHex(AsBytes(Sha256(stamps)).substr(0, kPlanBytes));
 }
 
 // Shows an item and asks. Returns nullopt if the user quits.
@@ -162,7 +173,8 @@ std::optional<Decision> AskAbout(const ConflictItem& item) {
 // Settles items one by one, and reports each. A refusal concerns only its item.
 class ItemResolver {
  public:
-  explicit ItemResolver(ResolveFlags flags) : flags_(std::move(flags)) {}
+  ItemResolver(ResolveFlags flags, std::string plan)
+      : flags_(std::move(flags)), plan_(std::move(plan)) {}
 
   void Apply(const ConflictItem& item, const Decision& decision) {
     if (const std::string reason = WhyNotFor(item, decision.choice); !reason.empty()) {
@@ -187,13 +199,19 @@ class ItemResolver {
   void AskAndApply(const std::vector<ConflictItem>& items, const std::string& data_directory) {
     bool has_quit = false;
     for (const ConflictItem& item : items) {
-      const std::vector<std::string> shown = StampsOf(item);
-      const std::optional<Decision> decision = has_quit ? std::nullopt : AskAbout(item);
+      std::optional<Decision> decision;
+      for (bool asks = !has_quit; asks;) {
+        const std::string shown = PlanOf({&item, 1});
+        decision = AskAbout(item);
+        asks = decision.has_value() && decision->choice != ResolveChoice::kNone &&
+               PlanOf({&item, 1}) != shown;
+        if (asks) {
+          PrintLine("It has changed since it was shown, so nothing was done.");
+        }
+      }
       has_quit = !decision.has_value();
       if (has_quit || decision->choice == ResolveChoice::kNone) {
         Leave(item.path, "skipped");
-      } else if (StampsOf(item) != shown) {
-        Leave(item.path, "it has changed since it was shown; run the command again");
       } else if (const Status ready =
                      flags_.dry_run ? Status::Ok() : AnnounceSettling(data_directory);
                  !ready.ok()) {
@@ -208,6 +226,11 @@ class ItemResolver {
     left_.emplace_back(path, reason);
   }
 
+  void RefuseOutdated(const std::string& path) {
+    is_outdated_ = true;
+    Leave(path, "it has changed since it was shown, so nothing was done; look at it again");
+  }
+
   // Prints what is left, and returns the exit code.
   int Finish() const {
     nlohmann::json left = nlohmann::json::array();
@@ -218,7 +241,11 @@ class ItemResolver {
       }
     }
     if (flags_.json) {
-      PrintJson({{"resolved", resolved_}, {"left", left}, {"is_dry_run", flags_.dry_run}});
+      PrintJson({{"resolved", resolved_},
+                 {"left", left},
+                 {"is_dry_run", flags_.dry_run},
+                 {"plan", plan_},
+                 {"is_outdated", is_outdated_}});
     } else if (left_.empty() && resolved_.empty()) {
       PrintLine("no conflicts");
     } else {
@@ -265,6 +292,8 @@ class ItemResolver {
   }
 
   const ResolveFlags flags_;
+  const std::string plan_;
+  bool is_outdated_ = false;
   nlohmann::json resolved_ = nlohmann::json::array();
   std::vector<std::pair<std::string, std::string>> left_;
   bool has_markers_ = false;
@@ -309,7 +338,7 @@ Result<int> ConflictItemsCommand(const std::string& path, uint32_t limit, bool j
     out["has_more"] = has_more;
     out["items"] = nlohmann::json::array();
     for (const ConflictItem& item : items) {
-      out["items"].push_back(ConflictItemJson(item));
+      out["items"].emplace_back(ConflictItemJson(item))["plan"] = PlanOf({&item, 1});
     }
     PrintJson(out);
     return kExitOk;
@@ -364,16 +393,26 @@ Result<int> ResolveCommand(const ResolveFlags& flags) {
     }
     items.resize(1);
   }
-  if (!only_lists && !items.empty()) {
+  const std::string plan = PlanOf(items);
+  bool is_outdated = !flags.plan.empty() && flags.plan != plan;
+  if (!only_lists && !items.empty() && !is_outdated) {
     const bool is_final = WarnIfFinal(place.data_directory, flags.choice);
     // Without a choice, the command asks about each item anyway.
     const bool asks =
         is_final && flags.choice != ResolveChoice::kNone && !flags.dry_run && !flags.json;
-    if (asks && CanAsk() && !Confirm("Remove the other versions?", /*default_answer=*/false)) {
-      return Status::InvalidArgument("you have declined; nothing was changed");
+    if (asks && CanAsk()) {
+      PrintItems(items);
+      if (!Confirm("Remove the other versions?", /*default_answer=*/false)) {
+        return Status::InvalidArgument("you have declined; nothing was changed");
+      }
+      is_outdated = PlanOf(items) != plan;
     }
   }
-  ItemResolver resolver(flags);
+  ItemResolver resolver(flags, plan);
+  if (is_outdated) {
+    resolver.RefuseOutdated(place.path);
+    return resolver.Finish();
+  }
   if (flags.choice != ResolveChoice::kNone) {
     if (!flags.dry_run && !items.empty()) {
       KVFS_RETURN_IF_ERROR(AnnounceSettling(place.data_directory));

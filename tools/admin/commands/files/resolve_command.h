@@ -15,6 +15,7 @@ struct ResolveFlags {
   std::string path{};
   ResolveChoice choice = ResolveChoice::kNone;
   MergeFlags merge{};
+  std::string plan{};  // as a dry run or `kvfs conflicts` has printed it; may be empty
   bool dry_run = false;
   bool json = false;
 };

@@ -1,7 +1,9 @@
 #include "tools/admin/commands/monitoring/events_command.h"
 
 #include <chrono>
+#include <format>
 #include <map>
+#include <ranges>
 #include <thread>
 
 #include "kvcore/ops/job_status.h"
@@ -10,6 +12,7 @@
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/mount_queries.h"
 #include "tools/admin/render/print.h"
+#include "tools/admin/render/render_changes.h"
 #include "tools/common/cli/time_input.h"
 
 namespace kvfs::tools {
@@ -104,6 +107,64 @@ Result<ops::AdminResponse> AskPassively(const std::string& data_directory,
   return Ask(data_directory, request);
 }
 
+// Prints an event for each step that ends, and one for each that destroys much.
+class StepEvents {
+ public:
+  void Look(const AdminFlags& flags, const std::string& mountpoint) {
+    ops::AdminRequest request;
+    request.mutable_history()->set_action(admin::HistoryRequest::RECENT);
+    const auto answer = AskPassively(flags.store, request);
+    if (!answer.ok()) {
+      return;  // the mount has no history
+    }
+    std::map<uint32_t, Printed> listed;
+    for (const admin::HistoryStep& step : answer->history().steps() | std::views::reverse) {
+      const bool is_past = is_first_look_ && !step.is_running();
+      Printed& printed = listed[step.id()] =
+          printed_.try_emplace(step.id(), is_past, is_past).first->second;
+      Print(step, mountpoint, flags.json, &printed);
+    }
+    printed_ = std::move(listed);
+    is_first_look_ = false;
+  }
+
+ private:
+  struct Printed {
+    bool end = false;
+    bool warning = false;
+  };
+
+  static void Print(const admin::HistoryStep& step, const std::string& mountpoint, bool as_json,
+                    Printed* printed) {
+    constexpr uint64_t kManyFiles = 100;
+    const std::string who =
+        (step.program().empty() ? "a program" : step.program()) + " on " + step.machine();
+    const std::string undo = UndoLine(step.id(), mountpoint);
+    json event{{"id", FormatStepId(step.id())},
+               {"machine", step.machine()},
+               {"program", step.program()},
+               {"displaced", step.displaced()},
+               {"undo", undo}};
+    // It does not wait for the end, since ransomware has none.
+    if (step.is_foreign() && step.displaced() >= kManyFiles &&
+        !std::exchange(printed->warning, true)) {
+      event["event"] = "mass-change";
+      event["message"] =
+          std::format("{} has deleted or overwritten {}{} files. To undo this: {}", who,
+                      step.is_running() ? "at least " : "", step.displaced(), undo);
+      PrintEvent(event, as_json);
+    }
+    if (!step.is_running() && !std::exchange(printed->end, true)) {
+      event["event"] = "step";
+      event["message"] = std::format("{} has made step {}", who, FormatStepId(step.id()));
+      PrintEvent(event, as_json);
+    }
+  }
+
+  std::map<uint32_t, Printed> printed_;
+  bool is_first_look_ = true;
+};
+
 // Returns a text that changes when the status is likely to, from what the daemon knows by itself.
 std::string DigestOfJournal(const std::string& data_directory) {
   ops::AdminRequest request;
@@ -135,6 +196,7 @@ Result<int> EventsCommand(AdminFlags flags) {
   KVFS_ASSIGN_OR_RETURN(flags.store, LocateStore(flags.store));
   Conditions conditions;
   Conditions conflicts;
+  StepEvents steps;
   std::string mountpoint;
   std::optional<std::string> digest;
   steady_clock::time_point asked;
@@ -151,6 +213,7 @@ Result<int> EventsCommand(AdminFlags flags) {
     if (const auto listing = AskPassively(flags.store, OpenConflictsRequest("")); listing.ok()) {
       PrintChanges(ConflictsIn(listing->conflicts(), mountpoint), &conflicts, flags.json);
     }
+    steps.Look(flags, mountpoint);
     if (std::fflush(stdout) != 0) {
       return Status::IoError("cannot write the events");
     }

@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <filesystem>
 #include <functional>
+#include <set>
 #include <utility>
 #include <vector>
 
+#include "fs/model/groups.h"
 #include "tools/admin/connect/ask.h"
 #include "tools/admin/connect/locate.h"
 #include "tools/admin/connect/mount_queries.h"
@@ -119,6 +121,39 @@ std::vector<SpaceUser> LargestPaths(const Listed& listed, BytesOf bytes_of,
   return LargestUsers(std::move(users));
 }
 
+// Whether a file may be sound only together with others, so that deleting it would damage those.
+bool MayBelongToGroup(const std::filesystem::path& file, const std::string& mountpoint) {
+  if (fs::groups::MainFileOf(file.filename().string()).has_value()) {
+    return true;
+  }
+  std::error_code unreadable;
+  for (auto above = file.parent_path();
+       above.string().size() >= mountpoint.size() && above.has_relative_path();
+       above = above.parent_path()) {
+    std::set<Bytes> names;
+    for (std::filesystem::directory_iterator entry(above, unreadable), end;
+         !unreadable && entry != end; entry.increment(unreadable)) {
+      names.insert(entry->path().filename());
+    }
+    if (fs::groups::KindOfDirectory(above.filename().string(), names) != nullptr) {
+      return true;
+    }
+  }
+  return false;
+}
+
+std::vector<SpaceUser> LargestFiles(const admin::LargestFiles& files,
+                                    const std::string& mountpoint) {
+  std::vector<SpaceUser> users =
+      LargestPaths(files.kept(), &admin::LargestFiles::File::bytes, "rm", mountpoint);
+  for (SpaceUser& user : users) {
+    if (MayBelongToGroup(user.name, mountpoint)) {
+      user.command.clear();
+    }
+  }
+  return users;
+}
+
 std::vector<SpacePart> PartsOfSpace(const SpaceFacts& facts, const SpaceShares& shares,
                                     const std::string& mountpoint) {
   using LargeFile = admin::LargestFiles::File;
@@ -135,8 +170,9 @@ std::vector<SpacePart> PartsOfSpace(const SpaceFacts& facts, const SpaceShares& 
       {.name = "files",
        .title = is_thin ? "files that are pinned or not sent yet" : "files",
        .bytes = shares.files,
-       .largest = LargestPaths(facts.files.kept(), &LargeFile::bytes, is_thin ? "kvfs unpin" : "rm",
-                               mountpoint)},
+       .largest =
+           is_thin ? LargestPaths(facts.files.kept(), &LargeFile::bytes, "kvfs unpin", mountpoint)
+                   : LargestFiles(facts.files, mountpoint)},
       {.name = "history",
        .title = "history",
        .bytes = shares.history,
