@@ -157,7 +157,7 @@ class DeletedBefore(test_joining.Household):
         self.assert_reads(3, self.kept)
         eventually(lambda: self.assertEqual(self.stored_on_tablet(), set(self.kept)), 20)
         self.assert_tablet_stores(self.kept)
-        self.assertNotIn("secret", self.kvfs(3, "history", self.path(3)).stdout)
+        self.assertNotIn("secret", self.kvfs(3, "history", "--json", self.path(3)).stdout)
         printed = self.kvfs(3, "history", "--print", "--at", with_own, self.path(3, "own"))
         self.assertIn("keeps this", printed.stdout)
         self.admin(3, "fsck")

@@ -103,13 +103,16 @@ class Standalone(OnAMount, unittest.TestCase):
         versions = json.loads(self.shell("kvfs history f --json"))["versions"]
         self.assertEqual([(one["change"], one["size"]) for one in versions],
                          [("truncated", 2), ("written", 3), ("replaced", 5), ("deleted", 2)])
-        lines = self.shell("kvfs history f").splitlines()[1:]
+        steps = [line.split() for line in self.shell("kvfs history f").splitlines()[1:]]
+        self.assertEqual(self.shell(f"kvfs history f --print --id {steps[0][0]}"), "3\n")
+        lines = self.shell("kvfs history f --versions").splitlines()[:0:-1]
         self.assertEqual([line.split()[2] for line in lines],
                          ["created", "saved", "saved", "saved", "deleted"])
         listed = [shlex.quote(line[:19]) for line in lines[1:]]
         self.assertEqual([self.shell(f"kvfs history f --print --at {when}") for when in listed],
                          ["1\n", "22\n", "22\n3\n", "3\n"])
         self.assertIn("-1\n+4\n", self.shell(f"echo 4 > f; kvfs history f --diff --at {listed[0]}", code=1))
+        self.assertIn("would erase 4 earlier versions", self.shell("kvfs history --purge f --dry-run"))
         self.assertIn("4 versions purged", self.shell("kvfs history --purge f"))
         self.assertEqual(self.shell(f"kvfs rewind f --at {listed[0]} > /dev/null; cat f"), "4\n")
         self.assertEqual(json.loads(self.shell("kvfs status . --json"))["history"]["entries"], 1)
@@ -119,7 +122,7 @@ class Standalone(OnAMount, unittest.TestCase):
     def test_bad_requests_change_nothing(self):
         self.shell("echo 1 > f")
         for words, reason in (("rewind . --at 2h", "reaches back only to"), ("rewind f --at 5", "ambiguous"),
-                              ("rewind f --at now --to /tmp", "must be below"),
+                              ("rewind f --at now --to ''", "is empty"),
                               ("rewind f --at now --to f/d", "in the place of a directory"),
                               ("history nothing", "neither exists"), ("history /", "not on a kvfs mount"),
                               ("history --keep 3m", "ambiguous"), ("history --purge", "PATH")):
@@ -210,7 +213,7 @@ class LocalFirst(OnAMount, unittest.TestCase):
         then, original = moment(), harness.describe_tree(self.top / "p", times=False)
         self.shell("rm -r p; echo spoilt > q/.env; mkdir q/target")
         self.machines.remount(1)
-        self.assertRegex(self.shell("kvfs history p"), "deleted .*/p/.env")
+        self.assertRegex(self.shell("kvfs history p --versions"), "deleted .*/p/.env")
         self.assertEqual(self.shell(f"kvfs history p/.env --print --at {then}"), "secret\n")
         self.assertIn("/p/.env", self.shell(f"kvfs rewind . --at {then} --dry-run; test ! -e p"))
         self.shell(f"kvfs rewind . --at {then}")
@@ -225,7 +228,7 @@ class LocalFirst(OnAMount, unittest.TestCase):
         self.machines.shell(2, "", f"kvfs rewind p --at {again} --as {first} --to theirs")
         self.assertEqual(self.machines.shell(2, "", "find . -name .env -o -name target"), "")
         self.shell("kvfs local clean q")
-        self.assertNotIn(".env", self.shell("kvfs history q"))
+        self.assertNotIn(".env", self.shell("kvfs history q --versions"))
 
     def test_local_files_return_in_a_directory_that_moves_back(self):
         self.shell("echo '.env*' > .kvfsignore; mkdir -p p/old; echo 1 | tee p/old/.env1 > p/old/.env2")
@@ -308,7 +311,7 @@ class OrdinaryUser(test_id_mapping.Person):
         then = moment()
         self.shell(1, "rm -r closed private public")
         self.assert_shows(2, "ls", "")
-        self.assertNotIn("closed/name", self.kvfs(2, "history", self.path(2)).stdout)
+        self.assertNotIn("closed/name", self.kvfs(2, "history", "--json", self.path(2)).stdout)
         for name, code in (("public", 0), ("private", 1), ("closed/name", 1)):
             done = self.kvfs(2, "history", self.path(2, name), "--print", "--at", then, code=code)
             self.assertIn("Permission denied" if code else "secret", done.stdout + done.stderr)

@@ -117,7 +117,7 @@ class Mounted(unittest.TestCase):
         self.assertEqual(sorted(self.on(2, "find -type f").split()),
                          ["./.kvfsignore", "./d/a", f"./d/{long}", "./more"])
         self.assertFalse(holds(self.machines.data(2), secret))
-        self.assertNotIn("csv", self.on(2, "kvfs history ."))
+        self.assertNotIn("csv", self.on(2, "kvfs history . --json"))
 
 
 class Adopted(Folders):

@@ -143,7 +143,7 @@ class Actions(unittest.TestCase):
         content = loser.read_text()
         (folder / MARKUP).write_text("an edit that the page has not shown\n")
         self.page.press("Keep this version", ".side", loser.name)
-        self.page.confirm("Keep this version", "remove", outcome="has changed since it was shown")
+        self.page.wait("dialog", "has changed since it was shown")
         self.page.press("Close", "dialog")
         self.page.wait("details[open] pre", "an edit that")
         self.assertTrue(loser.exists())

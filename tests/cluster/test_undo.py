@@ -1,4 +1,4 @@
-"""`kvfs undo` takes back one machine's latest changes, and nothing else."""
+"""`kvfs undo` takes back one command, and nothing else."""
 
 import json
 import sqlite3
@@ -36,6 +36,10 @@ class Undo(unittest.TestCase):
         self.on(1, f"{script}; kvfs sync .")
         pause()
 
+    def take_back(self, said):
+        """Runs the line that an undo has printed."""
+        return self.on(1, said.partition("To take this back: ")[2])
+
     def groups(self):
         return json.loads(self.on(1, "kvfs history --json --groups"))["groups"]
 
@@ -48,8 +52,9 @@ class Undo(unittest.TestCase):
         after = harness.describe_tree(self.path, times=False)
         self.assertIn(f"restore {self.path}/tree/f", self.on(1, "kvfs undo --dry-run"))
         self.assertEqual(harness.describe_tree(self.path, times=False), after)
+        said = "To take this back: kvfs undo"
         for wanted in (before, after, before):
-            self.on(1, "kvfs undo")
+            said = self.take_back(said)
             self.assertEqual(harness.describe_tree(self.path, times=False), wanted)
         eventually(lambda: self.machines.check_one_tree(self.directory))
 
@@ -62,7 +67,7 @@ class Undo(unittest.TestCase):
         self.given("echo 0 | tee mine theirs both")
         self.on(1, "echo 1 | tee mine both; mkdir new; kvfs sync .")
         self.on(2, "echo 2 | tee theirs both new/f; kvfs sync .")
-        own = next(group for group in self.groups() if group["id"].startswith("0-"))
+        own = next(group for group in self.groups() if not group["is_other_machine"])
         said = self.on(1, f"kvfs undo --id {own['id']}", code=2)
         self.assertIn(f"NOT UNDONE {self.path}/both", said)
         self.assertEqual(self.on(1, SHOW), "./both:2\n./mine:0\n./new/f:2\n./theirs:2\n")
@@ -73,7 +78,7 @@ class Undo(unittest.TestCase):
         group = self.groups()[0]
         self.assertEqual([(one["change"], one["type"]) for one in group["changes"]],
                          [("deleted", "directory"), ("deleted", "file")])
-        self.assertIn(f"2 changes by {group['machine']}", self.on(1, "kvfs undo"))
+        self.assertIn(f"2 changes by rm on {group['machine']}", self.on(1, "kvfs undo"))
         self.assertEqual(self.on(1, SHOW), "./d/f:1\n")
 
     def test_offline_work_is_undone_only_back_to_its_last_pause(self):
@@ -91,7 +96,8 @@ class Undo(unittest.TestCase):
             self.on(2, "kvfs sync --timeout 0.01 .", code=2)
             self.on(2, "kvfs history --purge big")  # or history could supply the version
             pause()
-        self.assertIn(f"NOT UNDONE {self.path}/big", self.on(1, "kvfs undo", code=2))
+        said = self.on(1, "kvfs undo", code=2)
+        self.assertRegex(said, f"NOT UNDONE {self.path}/big: .* {self.groups()[1]['machine']} has it")
         self.assertEqual(self.on(1, "ls; tail -n1 big"), "big\nearly\n88888\n")
 
     def test_long_history_counts_all_and_lists_the_newest(self):
@@ -137,10 +143,30 @@ class Undo(unittest.TestCase):
         self.assertEqual(self.on(1, SHOW), before)
         eventually(lambda: self.assertEqual(self.on(2, SHOW), "./d/old:5\n"))
 
-    def test_local_file_that_was_only_deleted_stays_deleted(self):
-        self.given("echo 1 > .env; echo 1 > f")
-        self.on(1, "echo 2 > f; rm .env; kvfs undo")
-        self.assertEqual(self.on(1, SHOW), "./f:1\n")
+    def test_local_files_that_were_deleted_or_overwritten_return(self):
+        self.given("mkdir d; echo 1 | tee .env d/.env f")
+        self.on(1, "echo 2 | tee f d/.env; rm .env; kvfs undo")
+        self.assertEqual(self.on(1, SHOW), "./.env:1\n./d/.env:1\n./f:1\n")
+
+    def test_step_that_only_made_a_local_file_is_passed_over(self):
+        self.given("echo 1 > f")
+        self.given("echo 2 > f")
+        self.assertIn("only made machine-local files", self.on(1, "echo 3 > .env; kvfs undo"))
+        self.assertEqual(self.on(1, SHOW), "./.env:3\n./f:1\n")
+
+    def test_file_that_was_taken_home_is_not_shared_again(self):
+        self.given("echo secret > key")
+        self.assertIn("would share it", self.on(1, "kvfs local take --yes key; kvfs undo", code=2))
+        self.on(1, "kvfs sync .")
+        self.assertEqual((self.on(1, "cat key"), self.on(2, "ls")), ("secret\n", ""))
+
+    def test_local_file_returns_without_its_directory_and_as_a_copy(self):
+        self.given("mkdir p; echo 1 | tee p/.env p/f")
+        self.on(1, "rm -r p")
+        step = self.groups()[0]["id"]
+        self.on(1, f"kvfs rewind p/.env --id {step} --to copy; kvfs rewind p/.env --id {step}; kvfs sync .")
+        self.assertEqual(self.on(1, SHOW), "./copy:1\n./p/.env:1\n")
+        self.assertEqual(self.on(2, "find . -type f"), "")
 
     def assert_linked(self, content, *names):
         self.assertEqual([(self.path / name).read_text() for name in names], [content] * len(names))
@@ -149,8 +175,9 @@ class Undo(unittest.TestCase):
     def test_write_is_undone_under_all_hard_links_and_so_is_the_undo(self):
         self.given("mkdir a b; echo 1 > a/f; ln a/f b/g")
         self.on(1, "echo 2 >> a/f")
+        said = "To take this back: kvfs undo a/f"
         for content in ("1\n", "1\n2\n"):
-            self.on(1, "kvfs undo a/f")
+            said = self.take_back(said)
             self.assert_linked(content, "a/f", "b/g")
 
     def test_write_and_removal_of_a_hard_link_are_undone_together(self):
@@ -184,13 +211,13 @@ class Undo(unittest.TestCase):
 
     def test_file_that_is_open_for_writing_is_refused_and_a_reader_is_no_obstacle(self):
         self.given("echo 1 > f")
-        with open(self.path / "f", "ab", buffering=0) as writer:
+        with open(self.path / "f", "r+b", buffering=0) as writer:
             writer.write(b"2\n")
             self.assertIn("Nothing was changed", self.on(1, "kvfs undo", code=1))
             writer.write(b"3\n")
-        self.assertEqual(self.on(1, "cat f"), "1\n2\n3\n")
+        self.assertEqual(self.on(1, "cat f"), "2\n3\n")
         with open(self.path / "f", "rb"):
-            self.on(1, "kvfs undo")
+            self.on(1, "kvfs undo f")
         self.assertNotIn("3", self.on(1, "cat f"))
 
     def test_edit_just_before_a_resolve_returns(self):
@@ -220,9 +247,19 @@ class Undo(unittest.TestCase):
             self.on(1, f"kvfs resolve {kept} --keep")
             resolved = self.on(1, SHOW)
             self.assertNotEqual(resolved, before)
+            said = f"To take this back: kvfs undo {undone}"
             for wanted in (before, resolved, before):
-                self.on(1, f"kvfs undo {undone}")
+                said = self.take_back(said)
                 self.assertEqual(self.on(1, SHOW), wanted)
+            self.assertEqual(len(json.loads(self.on(1, "kvfs conflicts . --json"))["items"]), 3)
+
+    def test_undone_resolve_can_be_merged(self):
+        self.given("seq 9 > note")
+        with self.machines.apart():
+            self.on(1, "sed -i s/1/one/ note")
+            self.on(2, "sed -i s/9/nine/ note")
+        self.on(1, "kvfs resolve --newest note; kvfs undo; kvfs resolve --merge note")
+        self.assertEqual(self.on(1, "ls; grep [a-z] note"), "note\none\nnine\n")
 
     def test_choice_without_a_path_resolves_the_current_directory(self):
         self.given("mkdir here; echo 0 | tee x here/x")
@@ -237,7 +274,7 @@ class Undo(unittest.TestCase):
         self.given("echo 1 > f")
         self.on(1, "mv f f~; echo 2 > f; rm f~")
         with Terminal(self.machines, 1, "kvfs", "history", self.path / "f") as terminal:
-            self.assertEqual([line.split()[2] for line in terminal.finish()[1].splitlines()[1:]],
+            self.assertEqual([line.split()[5] for line in terminal.finish()[1].splitlines()[1:]],
                              ["saved", "created"])
         then = self.groups()[0]["before"]
         self.on(1, f"mkdir d; for to in old d new/; do kvfs rewind f --at {then} --to $to; done")
@@ -245,7 +282,7 @@ class Undo(unittest.TestCase):
 
     def test_bad_requests_change_nothing(self):
         self.assertIn("no such change", self.on(1, "kvfs undo nothing", code=1))
-        self.assertIn("no such change", self.on(1, "kvfs undo --id 0-1-2", code=1))
+        self.assertIn("no such change", self.on(1, "kvfs undo --id 00000001", code=1))
         self.assertIn("is not an id", self.on(1, "kvfs undo --id latest", code=1))
         self.assertTrue(self.path.is_dir())
 

@@ -29,7 +29,7 @@ class Unions(unittest.TestCase):
             eventually(lambda one=descriptor: self.assertCountEqual(
                 os.listdir(one), ["own1", "own2", "late1", "late2"]))
             self.assertEqual(os.stat("own1", dir_fd=descriptor).st_size, 2)
-            self.assertIn(f"gone{machine}", machines.shell(machine, "", "kvfs history d"))
+            self.assertIn(f"gone{machine}", machines.shell(machine, "", "kvfs history d --versions"))
             listed = json.loads(machines.shell(machine, "", "kvfs snapshot --list . --json"))
             self.assertEqual([one["of"] for one in listed["snapshots"]], ["/d", "/d"])
         self.assertIn("no problems", machines.run(1, "kvfs-admin", "fsck", "--data", machines.data(1)).stdout)

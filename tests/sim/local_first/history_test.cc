@@ -212,7 +212,7 @@ TEST_F(WithHistory, InterruptedRewindContinues) {
   const fs::history::RewindRequest request{
       .path = "/",
       .at = then,
-      .report = [&](const fs::history::RewindStep& step) { is_cancelled = step.path == "/a"; },
+      .report = [&](const fs::history::RewindAction& step) { is_cancelled = step.path == "/a"; },
       .is_cancelled = &is_cancelled};
   EXPECT_EQ(nodes_.Run(HistoryOf(kA).Rewind(&request, &rewound_)).value(), EINTR);
   EXPECT_THAT(Names(kA), ElementsAre("a"));

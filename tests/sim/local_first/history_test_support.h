@@ -28,7 +28,7 @@ class WithHistory : public Household {
   // Returns the paths that failed, or that came back from another time.
   std::vector<Bytes> Rewind(size_t machine, fs::history::RewindRequest request) {
     std::vector<Bytes> notable;
-    request.report = [&](const fs::history::RewindStep& step) {
+    request.report = [&](const fs::history::RewindAction& step) {
       if (!step.error.ok() || (step.version != nullptr && !step.version->is_exact)) {
         notable.push_back((step.error.ok() ? "near " : "failed ") + step.path);
       }

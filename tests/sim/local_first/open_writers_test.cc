@@ -229,7 +229,7 @@ class OpenWritersModel : public OpenWriters, public ::testing::WithParamInterfac
     const std::string path = "d/" + AnyName(is_log);
     const auto rewind = [&](int64_t at) {
       const fs::history::RewindRequest request{
-          .path = "/d", .at = at, .report = [](const fs::history::RewindStep&) {}};
+          .path = "/d", .at = at, .report = [](const fs::history::RewindAction&) {}};
       return nodes_.Run(HistoryOf(machine).Rewind(&request, &rewound_)).ok();
     };
     const std::array<std::function<void()>, 7> changes{

@@ -1,6 +1,7 @@
 // Machines that are added, removed and replaced while most others are off.
 #include "fs/cache/on_demand.h"
 #include "fs/files/content_reader.h"
+#include "fs/history/restore/history.h"
 #include "kvcore/node/rpc/bus_fork.h"
 #include "tests/sim/local_first/roster_test_support.h"
 
@@ -361,6 +362,34 @@ TEST_F(FiveMachines, MachineThatIsLetInAgainCountsAsBehind) {
   RunOnly({kA, kB});
   EXPECT_TRUE(Within(60 * kSecond, [&] { return lacked() == 0; }));
   EXPECT_EQ(Read(kB, "f"), Chunks("a"));
+}
+
+TEST_F(FiveMachines, HistorySurvivesTheCopyOfAnotherTree) {
+  ASSERT_TRUE(nodes_.Run(mounts_[kB].vfs->history()->SetPeriod(365 * kDay)).ok());
+  Write(kB, "note", "first");
+  Write(kB, "gone", Chunks("g"));
+  Sleep(20 * kSecond);
+  const int64_t then = fs::history::WallMicros(mounts_[kB].env.clock);
+  Sleep(kSecond);
+  Write(kB, "note", "second");
+  Sleep(20 * kSecond);
+  RunOnly({kA});
+  LockOut(kA, kB);
+  ASSERT_TRUE(VotersBecome(kA, {kA}));
+  Write(kA, "note", "third");
+  Remove(kA, "gone");
+  Sleep(kHour);
+  ASSERT_EQ(CountKeys(kA, journal::Table::kRecord), 0U) << "B could catch up without a copy";
+  LetIn(kA, kB);
+  RunOnly({kA, kB});
+  ASSERT_TRUE(Within(60 * kSecond, [&] { return Read(kB, "note") == "third"; }));
+  const auto past = [&](const char* path) {
+    const fs::history::RewindRequest request{.path = path, .at = then};
+    const auto piece = nodes_.Run(mounts_[kB].vfs->history()->Read(&request, 0));
+    return piece.ok() ? piece->bytes : "errno " + std::to_string(piece.error().value());
+  };
+  EXPECT_EQ(past("/note"), "first");
+  EXPECT_TRUE(past("/gone") == Chunks("g"));
 }
 
 // A had the only full copy, and is dead. B has cached one of the two files.
