@@ -497,6 +497,28 @@ TEST_F(BranchChunkTest, IsWrittenReadAndSyncedOnOneSideAndComesToTheOther) {
   }
 }
 
+TEST_F(BranchChunkTest, IsStoredPastTheLimitOfHintsAndComesToTheOtherSide) {
+  for (size_t node = 0; node < cluster_.nodes(); ++node) {
+    cluster_.node(node)->chunks()->set_max_hints(2);
+  }
+  RunFor(90'000);  // until the stores are no longer new, and take only what a majority has
+  Cut({LastHomeOf("dir")});
+  for (char fill = 'a'; fill < 'k'; ++fill) {
+    const Bytes data(1000, fill);
+    const CommitResult put = cluster_.Run(far_->Submit(WithChunk(data, Bytes(1, fill))));
+    ASSERT_TRUE(put.status.ok()) << put.status.ToString();
+    EXPECT_EQ(HomesWith(data), 1U);
+  }
+  Mend();
+  RunFor(15'000);
+  for (char fill = 'a'; fill < 'k'; ++fill) {
+    EXPECT_EQ(HomesWith(Bytes(1000, fill)), 3U) << fill;
+  }
+  for (size_t node = 0; node < cluster_.nodes(); ++node) {
+    EXPECT_EQ(*cluster_.node(node)->chunks()->HintCount(), 0U);
+  }
+}
+
 TEST_F(BranchChunkTest, IsNotDroppedWhileAHomeMayStillShowWhatRefersToIt) {
   const Bytes data(1000, 'x');
   ASSERT_TRUE(cluster_.Run(near_->Submit(WithChunk(data, "1"))).status.ok());

@@ -103,6 +103,16 @@ void ClusterNode::CreateChunkHome() {
   chunks.is_drop_queued = [this](const replication::ChunkId& id, const replication::ChunkRef& ref) {
     return journal_->drops().Contains(id, ref);
   };
+  chunks.partition_to_hint = [this](const replication::ChunkId& id) -> std::optional<uint32_t> {
+    const uint32_t partition =
+        replication::PartitionOf(replication::PlaceOf(id), options_.partition_bits);
+    // A fallback would have no bound on what it stores for others. With a journal, handing over a
+    // whole partition would bring back references that the journal has dropped.
+    if (rpc_->derives_tree() || !placement_->ChunkElectorateOf(partition).Includes(options_.self)) {
+      return std::nullopt;
+    }
+    return partition;
+  };
   chunks_ = std::make_unique<replication::ChunkHome>(identity_.storage_epochs.back(), &store_,
                                                      dots_.get(), env_.scheduler, chunks);
   replication::ChunkHintsOptions hints;

@@ -45,7 +45,7 @@ env::BackgroundJob::Spec Scrubber::JobSpec() {
 
 Task<env::PassResult> Scrubber::RunPass() {
   const bool is_due = IsDue();
-  job_.set_pause(is_due ? 1 + static_cast<int64_t>(Step() * 1'000'000 / options_.bytes_per_second)
+  job_.set_pause(is_due ? 1 + static_cast<int64_t>(Step() * 1'000'000 / bytes_per_second_)
                         : kIdleMicros);
   co_await MendReported();
   co_return is_due ? env::PassEnd::kUnreported : env::PassEnd::kNoWork;

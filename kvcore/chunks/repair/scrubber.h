@@ -57,6 +57,8 @@ class Scrubber {
   // At once. False: it is whole. kUnavailable: nobody who answers has it whole.
   Task<Result<bool>> Mend(replication::ChunkId id);
   Counts GetCounts() const;
+  // Takes effect with the next step. 1 .. 2^40.
+  void set_bytes_per_second(uint64_t bytes) { bytes_per_second_ = bytes; }
   // Since the last pass ended, or the store was made. Nothing if no passes are scheduled.
   std::optional<int64_t> AgeSeconds() const {
     const int64_t ended = ended_wall_seconds_;
@@ -80,6 +82,7 @@ class Scrubber {
 
   const ScrubberOptions options_;
   const Parts parts_;
+  std::atomic<uint64_t> bytes_per_second_{options_.bytes_per_second};
   // These three are Run's alone.
   std::atomic<int64_t> ended_wall_seconds_ =
       0;                            // the last pass; before the first, when the node began

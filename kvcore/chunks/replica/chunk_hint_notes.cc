@@ -13,6 +13,13 @@ namespace kvfs::replication {
 namespace {
 
 constexpr char kHintName[] = "chunk-hint";
+constexpr char kPartitionHintName[] = "partition-hint";
+
+Bytes PartitionHintKey(uint32_t partition) {
+  Bytes name = kPartitionHintName;
+  PutFixed32(&name, partition);
+  return NodeLocalKey(name);
+}
 
 Bytes HintKey(const ChunkId& id) { return NodeLocalKey(kHintName + Bytes(AsBytes(id))); }
 
@@ -44,6 +51,15 @@ Result<std::vector<ChunkHome::Hint>> ChunkHome::Hints(const ChunkId& after, size
 Result<bool> ChunkHome::HasHint(const ChunkId& id) { return store_->Contains(HintKey(id)); }
 
 Result<uint64_t> ChunkHome::HintCount() {
+  KVFS_ASSIGN_OR_RETURN(const uint64_t chunks, ChunkHintCount());
+  if (chunks > 0) {
+    return chunks;
+  }
+  KVFS_ASSIGN_OR_RETURN(const auto partitions, PartitionHints());
+  return uint64_t{partitions.empty() ? 0U : 1U};
+}
+
+Result<uint64_t> ChunkHome::ChunkHintCount() {
   std::lock_guard lock(hints_mutex_);
   if (!hint_count_.has_value()) {
     uint64_t count = 0;
@@ -60,20 +76,64 @@ Result<uint64_t> ChunkHome::HintCount() {
 
 Result<StoreWrite> ChunkHome::NoteHint(const ChunkId& id, uint64_t number) {
   KVFS_ASSIGN_OR_RETURN(const bool is_noted, store_->Contains(HintKey(id)));
-  if (!is_noted) {
-    KVFS_ASSIGN_OR_RETURN(const uint64_t count, HintCount());
-    if (count >= options_.max_hints) {
-      return Status::NoSpace(
-          "a majority of the chunk's replicas is unreachable, and this node has reached its limit "
-          "of hints (max-hints); bring the other nodes back");
-    }
-    std::lock_guard lock(hints_mutex_);
-    ++*hint_count_;
-  }
   StoreWrite note;
   note.key = HintKey(id);
   PutFixed64(&note.value, number);
+  if (is_noted) {
+    return note;
+  }
+  KVFS_ASSIGN_OR_RETURN(const uint64_t count, ChunkHintCount());
+  if (count < max_hints_) {
+    std::lock_guard lock(hints_mutex_);
+    ++*hint_count_;
+    return note;
+  }
+  const std::optional<uint32_t> partition = options_.partition_to_hint(id);
+  if (!partition.has_value()) {
+    return Status::NoSpace(
+        "a majority of the chunk's replicas is unreachable, and this node has reached its limit "
+        "of hints (max-hints); bring the other nodes back");
+  }
+  note.key = PartitionHintKey(*partition);
   return note;
+}
+
+Result<std::vector<ChunkHome::PartitionHint>> ChunkHome::PartitionHints() {
+  std::vector<PartitionHint> hints;
+  const Bytes prefix = NodeLocalKey(kPartitionHintName);
+  const auto entries = store_->Scan(prefix, PrefixEnd(prefix));
+  for (; entries->Valid(); entries->Next()) {
+    ByteView partition = entries->key().substr(prefix.size());
+    ByteView number = entries->value();
+    PartitionHint& hint = hints.emplace_back();
+    if (!GetFixed32(&partition, &hint.partition) || !GetFixed64(&number, &hint.number)) {
+      return Status::Corruption("malformed partition hint");
+    }
+  }
+  KVFS_RETURN_IF_ERROR(entries->status());
+  return hints;
+}
+
+Task<Status> ChunkHome::ForgetPartitionHint(PartitionHint hint) {
+  // The chunks of a partition can be in any stripe, and a put of any of them renews the hint.
+  std::vector<env::AsyncMutex::Guard> guards;
+  for (const auto& stripe : stripes_) {
+    auto guard = co_await stripe->Lock();
+    guards.push_back(std::move(guard));
+  }
+  std::vector<StoreWrite> writes(1);
+  writes[0].kind = StoreWrite::Kind::kDelete;
+  writes[0].key = PartitionHintKey(hint.partition);
+  const auto stored = store_->Get(writes[0].key);
+  if (!stored.ok()) {
+    co_return stored.status().code() == Code::kNotFound ? Status::Ok() : stored.status();
+  }
+  ByteView value = *stored;
+  uint64_t number = 0;
+  if (!GetFixed64(&value, &number) || number != hint.number) {
+    co_return Status::Ok();
+  }
+  co_return store_->Apply(std::move(writes), {}).status();
 }
 
 Result<std::vector<pb::PutChunkRequest>> ChunkHome::PutsOf(const ChunkId& id) {

@@ -2,6 +2,10 @@
 // homes that miss them, and forgets about each when they all have it. A fallback
 // erases the chunk after that, as all that is not its own (node/eraser.h).
 //
+// Past its limit of hints, a replica has one hint for a whole partition. It then compares its
+// chunks with those of each other replica, and sends what they lack. Anti-entropy cannot do that:
+// it takes a chunk that only a minority holds for one that was dropped.
+//
 // Owned by the node; borrowed parts. Thread-safe.
 #pragma once
 
@@ -44,6 +48,10 @@ class ChunkHints {
   // True: every home has it. Who does not take it is `away` for the rest of the walk.
   Task<bool> Give(ChunkHome::Hint hint, std::set<env::NodeId>* away, std::set<env::NodeId>* asked,
                   Status* worst);
+  // Hands over the partitions that have a hint. Returns whether any was compared.
+  Task<bool> GivePartitions(std::set<env::NodeId>* away, Status* worst);
+  // Sends `replica` every reference of the partition that is here and that it lacks.
+  Task<Status> GivePartition(uint32_t partition, env::NodeId replica);
 
   const ChunkHintsOptions options_;
   const Placement* const placement_;
@@ -53,6 +61,7 @@ class ChunkHints {
   // Of the walks alone: up to which number a home has been given its hints, so that it is not sent
   // them again and again while another home is away.
   std::map<env::NodeId, uint64_t> given_;
+  uint64_t walks_ = 0;
   env::BackgroundJob job_{scheduler_, options_.jobs, JobSpec()};
 };
 

@@ -29,9 +29,13 @@
 namespace kvfs::replication {
 
 struct ChunkHomeOptions {
-  // Chunks that are to be handed to homes which miss them. Then those that would need it are
-  // refused (kNoSpace). 1 .. 2^32.
+  // Limit on the chunks that have a hint of their own. 1 .. 2^32.
   uint64_t max_hints = 1u << 18;
+  // Returns the chunk's partition if one hint for all of it may replace the chunk's own past that
+  // limit. Otherwise the put is refused (kNoSpace). Must not wait.
+  std::function<std::optional<uint32_t>(const ChunkId&)> partition_to_hint = [](const ChunkId&) {
+    return std::optional<uint32_t>();
+  };
   // Told of chunks that are referred to here and whose bytes cannot be read, or are not there, when
   // somebody asks for them. Must not wait. May be empty.
   std::function<void(const ChunkId&)> on_damage{};
@@ -92,13 +96,26 @@ class ChunkHome {
   };
   // Behind `after` (all zero: from the first), in order, at most `limit`.
   Result<std::vector<Hint>> Hints(const ChunkId& after, size_t limit);
+  // Returns the number of chunks with a hint, but at least 1 while a partition has one: 0 means
+  // that nothing is left to hand over.
   Result<uint64_t> HintCount();
-  uint64_t max_hints() const { return options_.max_hints; }
+  uint64_t max_hints() const { return max_hints_; }
+  // Hints beyond a lowered limit stay until they are handed over.
+  void set_max_hints(uint64_t max_hints) { max_hints_ = max_hints; }
   // What to send to the other homes, by stamps. None: nothing refers to the chunk any more.
   Result<std::vector<pb::PutChunkRequest>> PutsOf(const ChunkId& id);
   Result<bool> HasHint(const ChunkId& id);
   // The other homes have it, unless it was put again since.
   Task<Status> ForgetHint(Hint hint);
+
+  // Says that other replicas may lack any chunk of the partition.
+  struct PartitionHint {
+    uint32_t partition = 0;
+    uint64_t number = 0;  // of the last put that it stands for
+  };
+  Result<std::vector<PartitionHint>> PartitionHints();
+  // Deletes the hint, unless a later put has renewed it.
+  Task<Status> ForgetPartitionHint(PartitionHint hint);
 
   // Takes the chunk away with all references to it, where this node keeps its partition no more;
   // `is_foreign`, asked with the chunk locked, says whether that is still so. False: it is not, or
@@ -115,7 +132,8 @@ class ChunkHome {
                                              const PkState& stamp, bool or_equal);
 
   Result<bool> IsReferredTo(const ChunkId& id);
-  // The write that notes one, if there is room.
+  Result<uint64_t> ChunkHintCount();
+  // Returns the write of a hint for the chunk or, past the limit, for its partition. kNoSpace.
   Result<StoreWrite> NoteHint(const ChunkId& id, uint64_t number);
 
   const ChunkHomeOptions options_;
@@ -123,6 +141,7 @@ class ChunkHome {
   LocalStore* const store_;
   NumberSource* const dots_;
   std::atomic<ReferenceObserver*> observer_{nullptr};
+  std::atomic<uint64_t> max_hints_{options_.max_hints};
   TransferMeter transfers_;
   std::mutex hints_mutex_;              // guards the next
   std::optional<uint64_t> hint_count_;  // counted when first asked for; no less than there are

@@ -78,6 +78,35 @@ TEST_F(ChunkHomeTest, DroppedReferenceIsPutOnlyWhileItsDropIsQueued) {
   EXPECT_TRUE(IsThere());
 }
 
+TEST_F(ChunkHomeTest, PastTheLimitOfHintsAReplicaHintsThePartitionAndAFallbackRefuses) {
+  std::optional<uint32_t> partition;
+  ChunkHomeOptions options;
+  options.partition_to_hint = [&](const ChunkId&) { return partition; };
+  ChunkHome home(7, &store_, dots_.get(), &env_, options);
+  home.set_max_hints(1);
+  const auto put_with_hint = [&](const Bytes& data) {
+    pb::PutChunkRequest request = PutRequest(1, 1);
+    request.set_id(Bytes(AsBytes(Sha256(data))));
+    request.set_data(data);
+    request.set_hint(true);
+    return env_.Await(home.Put(std::move(request))).status().code();
+  };
+  ASSERT_EQ(put_with_hint("first"), Code::kOk);
+  EXPECT_EQ(put_with_hint("second"), Code::kNoSpace);
+  partition = 5;
+  ASSERT_EQ(put_with_hint("second"), Code::kOk);
+  const ChunkHome::PartitionHint earlier = home.PartitionHints()->at(0);
+  EXPECT_EQ(earlier.partition, 5U);
+  ASSERT_EQ(put_with_hint("third"), Code::kOk);
+  EXPECT_EQ(*home.HintCount(), 1U);
+
+  ASSERT_TRUE(env_.Await(home.ForgetHint(home.Hints({}, 1)->at(0))).ok());
+  ASSERT_TRUE(env_.Await(home.ForgetPartitionHint(earlier)).ok());
+  ASSERT_EQ(*home.HintCount(), 1U) << "the third chunk has renewed the partition's hint";
+  ASSERT_TRUE(env_.Await(home.ForgetPartitionHint(home.PartitionHints()->at(0))).ok());
+  EXPECT_EQ(*home.HintCount(), 0U);
+}
+
 TEST_F(ChunkHomeTest, DamageIsToldAndMended) {
   std::vector<ChunkId> told;
   ChunkHomeOptions options;

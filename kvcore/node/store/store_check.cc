@@ -24,7 +24,7 @@ bool IsKnownNote(ByteView name) {
        "check-content"});
   constexpr std::array kPrefixes =
       std::to_array<ByteView>({"promise", "unsynced", "chunk-hint", "merkle-", "layout", "staged",
-                               "branch-log", "invitation/", "vault/", "vaults/",
+                               "branch-log", "invitation/", "vault/", "vaults/", "partition-hint",
                                replication::kHistoryNotes});
   return std::find(kNames.begin(), kNames.end(), name) != kNames.end() ||
          std::any_of(kPrefixes.begin(), kPrefixes.end(),
