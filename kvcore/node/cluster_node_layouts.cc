@@ -44,6 +44,8 @@ Task<Status> ClusterNode::CompareLayouts(int64_t micros) {
   size_t same = 1;  // this one
   size_t others = 0;
   Status difference;
+  bool is_outdated = false;
+  // No early return: a call that still runs must not be destroyed.
   for (size_t i = 0; i < asked.size(); ++i) {
     Task<Result<Bytes>>& one = answers[i];
     const auto answer = co_await one;
@@ -54,12 +56,10 @@ Task<Status> ClusterNode::CompareLayouts(int64_t micros) {
     }
     const ring::Layout& theirs = told->view.newest();
     if (theirs.id().number > layouts()->newest().id().number) {
-      if (is_guess) {
-        co_return Status::InvalidArgument(
-            "the cluster's members have changed since it was created; start this node with --join "
-            "instead of --members");
+      is_outdated = true;
+      if (!is_guess) {
+        keeper_->Seen(asked[i]);
       }
-      keeper_->Seen(asked[i]);
     } else if (theirs.id().number != id.number || theirs.id() == id) {
       ++same;  // or has gone on from there meanwhile, as this node has
     } else {
@@ -69,6 +69,11 @@ Task<Status> ClusterNode::CompareLayouts(int64_t micros) {
           "node " + std::to_string(asked[i]) + " was started with different members: " +
           (words.empty() ? "the partitions are assigned differently" : words));
     }
+  }
+  if (is_outdated && is_guess) {
+    co_return Status::InvalidArgument(
+        "the cluster's members have changed since it was created; start this node with --join "
+        "instead of --members");
   }
   if (others >= same) {
     co_return difference;

@@ -78,6 +78,17 @@ class Copies(OperatedCluster):
         harness.wait_for("three copies of each chunk", lambda: sum(self.chunks().values()) == before, 120)
         self.assertEqual(self.contents_of_a_new_mount("back"), files)
 
+    def test_node_on_a_new_disk_after_its_rebuild_is_told_to_join(self):
+        self.start(4, options=("--rebuild-after", "1"))
+        self.cluster.kill(4)
+        harness.wait_for("the rebuild", lambda: 4 not in self.members(1)
+                         and not self.ask(1, "transfers")["in_transition"], 120)
+        for _ in range(4):  # the order of the other nodes' replies matters
+            shutil.rmtree(self.cluster.data(4), ignore_errors=True)
+            started = harness.run(self.cluster.command(4), check=False, timeout=60)
+            self.assertGreater(started.returncode, 0, started.stderr)
+            self.assertIn("start this node with --join", started.stdout + started.stderr)
+
     def test_join_ends_only_when_the_new_node_has_its_share(self):
         self.start_with_content(6)
         before = sum(self.chunks().values())
