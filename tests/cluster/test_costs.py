@@ -1,9 +1,12 @@
 """What a rename, an unlink and a small overwrite cost a cluster of three nodes and its mount.
 
-The bounds are counts. They apply to the cheapest batch, because background work adds to the others."""
+The bounds are counts. Those on system calls apply to the cheapest batch, because background work adds to
+the others."""
 
 import collections
 import os
+import re
+import time
 from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
@@ -12,6 +15,7 @@ from operated_cluster import OperatedCluster
 
 COUNT = 400
 BATCH = 20
+METRICS_AGE = 1.2  # seconds for which a node caches its metrics
 
 
 class Costs(OperatedCluster):
@@ -22,6 +26,16 @@ class Costs(OperatedCluster):
                 name, number = line.split(": ")
                 total[name] += int(number)
         return total
+
+    def requests(self):
+        """Returns the number of requests that all nodes have served, by method."""
+        time.sleep(METRICS_AGE)
+        counts = collections.Counter()
+        for node in self.cluster.children:
+            text = self.cluster.admin(node, "metrics")
+            for method, count in re.findall(r'kvfs_request_seconds_count\{method="(.*?)"\} (\S+)', text):
+                counts[method] += float(count)
+        return counts
 
     def assert_costs(self, operation, calls, written):
         """`calls` are reads and writes, by which threads also wake each other. `written` is in bytes."""
@@ -41,6 +55,21 @@ class Costs(OperatedCluster):
             (top / str(number)).write_bytes(os.urandom(4096))
         self.assert_costs(lambda number: (top / str(number)).rename(top / f"{number}.r"), 48, 3000)
         self.assert_costs(lambda number: (top / f"{number}.r").unlink(), 48, 3000)
+
+    def test_healthy_replicas_need_no_state_transfer(self):
+        # On one processor, a replica often answers before the primary has sent to the other.
+        processors = os.sched_getaffinity(0)
+        self.addCleanup(os.sched_setaffinity, 0, processors)
+        os.sched_setaffinity(0, {min(processors)})
+        self.start()
+        top = Path(self.mount.path)
+        (top / "0").touch()
+        before = self.requests()
+        for number in range(2000):
+            (top / str(number)).rename(top / str(number + 1))
+        served = self.requests() - before
+        self.assertGreaterEqual(served["submit"], 2000)
+        self.assertLessEqual(served["install"], 2)
 
     def test_overwrite_and_fsync(self):
         self.start()

@@ -111,7 +111,11 @@ Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry
             ? Result<pb::HomeReply>(Status::Unavailable("no reply was relayed from the replica"))
             : Parse<pb::HomeReply>(answer->second);
     if (!reply.ok() || (reply->granted() && !reply->applied())) {
-      tasks_.Start(PushTo(home, reign, entry, round));
+      if (!round->IsDecided()) {
+        tasks_.Start(PushTo(home, reign, entry, round));
+      } else if (missed_) {
+        missed_(home, entry->pk());
+      }
       continue;
     }
     if (taken_) {
@@ -125,7 +129,9 @@ Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Entry entry,
                           std::shared_ptr<Round> round) {
   const Bytes body = entry->SerializeAsString();
   const int64_t timeout = ApplyMicros(*entry, body);
-  while (!round->IsDecided()) {
+  // The first attempt is made even if another replica has completed the majority: a replica that
+  // is left out needs a state transfer.
+  for (bool is_first = true; is_first || !round->IsDecided(); is_first = false) {
     Bytes copy = body;
     auto reply = co_await Call(home, Method::kApply, std::move(copy), timeout);
     if (reply.ok() && reply->granted() && !reply->applied()) {

@@ -104,6 +104,14 @@ class PrimaryRulesTest : public PrimaryFixture {
   Script peers_{&env_};
 };
 
+TEST_F(PrimaryRulesTest, EveryReplicaGetsATransactionThatAlreadyHasItsMajority) {
+  ASSERT_TRUE(Put(1, 1, "old").decided());
+  peers_.Forget();
+  ASSERT_TRUE(Put(2, 1, "new").decided());
+  EXPECT_EQ(Asked(Method::kApply), 2U);
+  EXPECT_TRUE(primary_.Hints().empty());
+}
+
 // Rule 6.
 TEST_F(PrimaryRulesTest, ADeposedPrimaryShowsNothing) {
   ASSERT_TRUE(Put(1, 1, "old").decided());
