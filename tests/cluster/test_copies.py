@@ -86,8 +86,8 @@ class Copies(OperatedCluster):
         for _ in range(4):  # the order of the other nodes' replies matters
             shutil.rmtree(self.cluster.data(4), ignore_errors=True)
             started = harness.run(self.cluster.command(4), check=False, timeout=60)
-            self.assertGreater(started.returncode, 0, started.stderr)
-            self.assertIn("start this node with --join", started.stdout + started.stderr)
+            self.assertGreater(started.returncode, 0, started.stdout)
+            self.assertIn("start this node with --join", started.stdout)
 
     def test_join_ends_only_when_the_new_node_has_its_share(self):
         self.start_with_content(6)
