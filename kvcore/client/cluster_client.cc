@@ -98,6 +98,7 @@ ClusterClient::ClusterClient(ClusterClientOptions options, Bytes cluster_id, Par
             {.coordinator = &coordinator_,
              .ops = &ops_,
              .near = &near_,
+             .outage = &outage_wait_,
              .cache = &recent_,
              .watcher = &watcher_,
              .files = parts_.files,
@@ -177,6 +178,7 @@ void ClusterClient::SetChangeListener(ChangeListener listener) {
 }
 
 Task<void> ClusterClient::Close() {
+  outage_wait_.Disable();
   co_await refusals_.Close();
   co_await ids_.Close();
   co_await tree_.Close();

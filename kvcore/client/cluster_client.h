@@ -2,6 +2,7 @@
 // each partition are and coordinates its own requests: transactions go to the first home that
 // can decide them, reads and chunks to all homes at once. No call waits for ever: what finds no
 // majority within the time-out is kUnavailable, or kOutcomeUnknown where it may have happened.
+// Only an enabled outage_wait() changes that.
 //
 // Owned by the composition root; what it is built from is borrowed and outlives it. Thread-safe.
 #pragma once
@@ -27,6 +28,7 @@
 #include "kvcore/client/session/branched_pks.h"
 #include "kvcore/client/session/near_writes.h"
 #include "kvcore/client/session/op_tracker.h"
+#include "kvcore/client/session/outage_wait.h"
 #include "kvcore/client/session/refusal_report.h"
 #include "kvcore/client/session/single_key_client.h"
 #include "kvcore/client/tree_client.h"
@@ -119,6 +121,8 @@ class ClusterClient final : public Client,
     return tree_.AskHistory(node, std::move(request));
   }
   TreeClient* tree() { return &tree_; }
+  // While it is enabled, transactions wait for their majority. A WaitingClient adds the other calls.
+  OutageWait* outage_wait() { return &outage_wait_; }
   Task<CommitResult> Submit(Commit commit) override;
   Task<Result<std::optional<Item>>> Get(ItemKey key) override;
   Task<Result<std::vector<std::optional<Item>>>> GetMany(std::vector<ItemKey> keys) override;
@@ -197,6 +201,7 @@ class ClusterClient final : public Client,
   StoreInfo info_;  // not changed once Open has returned
   ClusterUid cluster_uid_ = kUnknownCluster;  // set by Open
   OpTracker ops_;
+  OutageWait outage_wait_{parts_.scheduler, options_.jobs};
   ItemCache recent_;
   versioning::HybridClock hybrid_clock_;
   GuardedPeers peers_;

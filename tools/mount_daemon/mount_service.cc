@@ -21,6 +21,7 @@
 #include "fs/fuse/fuse_mount.h"
 #include "fs/tree/filesystem_rules.h"
 #include "fs/stack/mount_stack.h"
+#include "kvcore/client/waiting_client.h"
 #include "kvcore/env/posix/blocking_wait.h"
 #include "kvcore/env/posix/posix_env.h"
 #include "kvcore/node/cluster_node.h"
@@ -190,6 +191,9 @@ class MountServiceImpl final : public MountService {
                                           own_node_ == nullptr ? nullptr : own_node_->inodes(),
                                           options_.levels, places_.data_directory,
                                           ToCacheOptions(options_), jobs()));
+      if (options_.is_hard) {
+        waiting_client_.emplace(cluster_->client(), cluster_->client()->outage_wait());
+      }
     }
     if (own_node_ == nullptr) {
       KVFS_RETURN_IF_ERROR(start_log());
@@ -206,6 +210,9 @@ class MountServiceImpl final : public MountService {
     if (!status.ok()) {
       (void)TakeDown(false);
       return status;
+    }
+    if (waiting_client_.has_value()) {
+      cluster_->client()->outage_wait()->Enable();
     }
     has_started_ = true;
     if (circumstances_.log_to_file) {
@@ -240,6 +247,7 @@ class MountServiceImpl final : public MountService {
         return node_failure;
       }
     }
+    StopWaitingForNodes();
     const bool told_to_stop = sources[0].revents != 0;
     const bool aborted = !told_to_stop && IsStillMounted();
     if (told_to_stop) {
@@ -299,6 +307,17 @@ class MountServiceImpl final : public MountService {
     return cluster_ != nullptr ? cluster_->client() : node_->client();
   }
 
+  // Commands keep store_client(), so that they can report an outage instead of waiting it out.
+  client::Client* filesystem_client() {
+    return waiting_client_.has_value() ? &*waiting_client_ : store_client();
+  }
+
+  void StopWaitingForNodes() {
+    if (waiting_client_.has_value()) {
+      cluster_->client()->outage_wait()->Disable();
+    }
+  }
+
   env::JobBoard* jobs() {
     return own_node_ != nullptr ? own_node_->cluster_node()->jobs() : &own_jobs_;
   }
@@ -306,7 +325,7 @@ class MountServiceImpl final : public MountService {
   Status StartVfs() {
     stack_.emplace(ToMountChoices(places_, options_),
                    fs::MountStack::Parts{
-                       .client = store_client(),
+                       .client = filesystem_client(),
                        .env = env_.env(),
                        .jobs = jobs(),
                        .member = own_node_ != nullptr ? own_node_->cluster_node() : nullptr,
@@ -510,6 +529,7 @@ class MountServiceImpl final : public MountService {
 
   // `uncover`: dead mounts of earlier daemons, which are seen once ours is gone, go too.
   Status TakeDown(bool uncover) {
+    StopWaitingForNodes();
     if (!uncover) {  // the caller has a failure to report
       outage_.reset();
     }
@@ -571,6 +591,7 @@ class MountServiceImpl final : public MountService {
       if (status.ok()) {
         RemoveRunRecord(places_.data_directory);
       }
+      waiting_client_.reset();
       cluster_.reset();
       local_first_.reset();
       own_node_.reset();
@@ -590,6 +611,7 @@ class MountServiceImpl final : public MountService {
   std::unique_ptr<NodeService> own_node_;  // of the cluster, where this machine is one
   std::unique_ptr<ClusterStore> cluster_;  // a cluster mount has one of these two
   std::unique_ptr<journal::LocalFirstClient> local_first_;
+  std::optional<client::WaitingClient> waiting_client_;  // on cluster_, of a hard mount
   std::optional<fs::MountStack> stack_;
   fs::Vfs* vfs_ = nullptr;  // of stack_, while it runs
   std::unique_ptr<fs::FuseMount> mount_;

@@ -124,6 +124,7 @@ ProcessAdmin::Options ShownOptions(const MountPlaces& places, const MountOptions
   shown.emplace_back(
       "without_quorum",
       options.local_first || options.levels.continues_without_quorum ? "continue" : "refuse");
+  shown.emplace_back("hard", options.is_hard ? "true" : "false");
   shown.emplace_back("cto", options.is_close_to_open ? "true" : "false");
   shown.emplace_back("datacentre", options.levels.datacentre);
   shown.emplace_back("gc", std::to_string(options.gc_micros / 3'600'000'000) + " hours");

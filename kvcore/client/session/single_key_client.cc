@@ -12,6 +12,12 @@ namespace kvfs::client {
 using replication::Level;
 namespace pb = replication::pb;
 
+namespace {
+
+constexpr int64_t kResubmitMicros = 10'000'000;  // for each further attempt of a hard mount
+
+}  // namespace
+
 SingleKeyClient::SingleKeyClient(const Options& options, const Parts& parts)
     : options_(options),
       parts_(parts),
@@ -128,6 +134,17 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
   CommitResult result =
       co_await parts_.coordinator->Submit(std::move(txn), op, /*first_attempt=*/true, sync,
                                           deadline, parts_.ops->Watermark(), fallback, follow_up);
+  if (!fallback.gives_up && parts_.outage->Covers(result.status)) {
+    // Under the same operation id, so that a transaction whose reply was lost happens once.
+    while (parts_.outage->Covers(result.status)) {
+      const bool is_first_attempt = result.status.code() == Code::kUnavailable;
+      co_await parts_.outage->Pause(result.status);
+      deadline = DeadlineIn(kResubmitMicros);
+      result = co_await parts_.coordinator->Submit(sent, op, is_first_attempt, sync, deadline,
+                                                   parts_.ops->Watermark(), fallback);
+    }
+    parts_.outage->NoteEnd(result.status);
+  }
   env::NodeId holder = result.degraded ? route.replica() : 0;
   if (offer.has_value() && result.status.ok() && !result.degraded) {
     result =

@@ -16,6 +16,7 @@
 #include "kvcore/client/session/branched_pks.h"
 #include "kvcore/client/session/near_writes.h"
 #include "kvcore/client/session/op_tracker.h"
+#include "kvcore/client/session/outage_wait.h"
 #include "kvcore/client/session/seen_states.h"
 #include "kvcore/client/session/session_guard.h"
 #include "kvcore/env/clock.h"
@@ -49,6 +50,7 @@ class SingleKeyClient {
     replication::Coordinator* coordinator = nullptr;
     OpTracker* ops = nullptr;
     NearWrites* near = nullptr;
+    OutageWait* outage = nullptr;
     ItemCache* cache = nullptr;        // updated by every write
     Watcher* watcher = nullptr;        // subscribed to every key that is written
     env::FileSystem* files = nullptr;  // may be null unless BranchedPksOptions names a directory

@@ -198,6 +198,10 @@ OptionGroup ClusterWords(MountOptions* o) {
           {"retry", "S", SetParsed(&o->retry_seconds, ParseSeconds),
            "Keep trying to mount for S seconds while the nodes do not answer; not with "
            "--foreground (default: 0)"},
+          {"soft", "", SetSwitch(&o->is_hard, false), ""},
+          {"hard", "", SetSwitch(&o->is_hard),
+           "With hard, calls on a quorum mount wait until enough nodes answer, instead of failing "
+           "with ETIMEDOUT (default: soft)"},
           {"cto", "", SetSwitch(&o->is_close_to_open), ""},
           {"nocto", "", SetSwitch(&o->is_close_to_open, false),
            "With nocto, open files for reading without asking the nodes; they may be up to two "

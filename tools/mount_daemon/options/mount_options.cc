@@ -193,6 +193,9 @@ std::vector<std::string> IgnoredOptionWarnings(const MountOptions& options) {
   if (!options.is_close_to_open && (!options.is_shared() || options.local_first)) {
     warnings.emplace_back("the option nocto has no effect on a standalone or local-first mount");
   }
+  if (options.is_hard && (!options.is_shared() || options.local_first)) {
+    warnings.emplace_back("the option hard has no effect on a standalone or local-first mount");
+  }
   for (const std::string& word : options.words) {
     if (word == "events" && !options.local_first) {
       warnings.emplace_back("the option events has an effect only on a local-first mount");

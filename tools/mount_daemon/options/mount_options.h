@@ -48,6 +48,7 @@ struct MountOptions {
   bool nonempty = false;
   ClusterLevels levels;  // of a mount of a cluster
   bool wants_events = true;
+  bool is_hard = false;                    // calls wait for the nodes instead of failing
   bool is_close_to_open = true;            // false: opens for reading may use the cache
   bool local_first = false;                // with listen: commits do not wait for other machines
   bool sync_majority = false;              // with local_first: fsync does

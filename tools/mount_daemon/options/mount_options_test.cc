@@ -89,6 +89,12 @@ TEST(MountOptions, LevelsAreForMountsOfAClusterAndKeptByTheKernelToo) {
   EXPECT_EQ(CheckMountOptions(Parsed("read_level=one")).code(), Code::kInvalidArgument);
 }
 
+TEST(MountOptions, MountIsSoftUnlessHardComesLast) {
+  EXPECT_FALSE(MountOptions().is_hard);
+  EXPECT_TRUE(Parsed("soft,hard").is_hard);
+  EXPECT_FALSE(Parsed("hard,soft").is_hard);
+}
+
 // Returns the entry, attribute and negative time-outs of a cluster mount.
 std::vector<double> ClusterTimeouts(std::initializer_list<std::string_view> lists) {
   MountOptions options;
