@@ -115,16 +115,20 @@ std::invoke_result_t<Attempt> RetryOnConflict(Attempt attempt) {
 
 // The same, at first with what was so a moment ago: `attempt` takes a Freshness, and asserts what
 // it has read before it changes anything. An answer that may be owed to the age of that is asked
-// for again.
+// for again. `first` is kRecent or kAnyAge.
 template <typename Attempt>
-std::invoke_result_t<Attempt, Freshness> RecentThenNow(Attempt attempt) {
-  auto recent = co_await attempt(Freshness::kRecent);
+std::invoke_result_t<Attempt, Freshness> RecentThenNow(Attempt attempt,
+                                                       Freshness first = Freshness::kRecent) {
+  auto recent = co_await attempt(first);
   if (recent.ok()) {
     co_return recent;
   }
+  // An item of any age can be older than the kernel's name, or than a quota around it.
+  const bool may_be_outdated = first == Freshness::kAnyAge &&
+                               (recent.error() == Errno(ESTALE) || recent.error() == Errno(EXDEV));
   for (const Errno aged : {kRetry, Errno(ENOENT), Errno(EEXIST), Errno(ENOTEMPTY), Errno(ENOTDIR),
                            Errno(EISDIR), Errno(EINVAL), Errno(EMLINK)}) {
-    if (recent.error() == aged) {
+    if (may_be_outdated || recent.error() == aged) {
       auto now = co_await RetryOnConflict([&attempt] { return attempt(Freshness::kNow); });
       co_return now;
     }

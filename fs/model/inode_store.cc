@@ -31,6 +31,28 @@ Bytes Encode(const Message& message) {
 // How many keys LoadInodes asks for: a directory's record is joined with its `times`.
 bool IsDirectory(InodeRef ref) { return ref.ino == ref.home; }
 
+using MaybeItems = std::vector<std::optional<client::Item>>;
+
+// Returns nullopt unless the client remembers all of them.
+std::optional<MaybeItems> RecallItems(client::Client* client,
+                                      const std::vector<client::ItemKey>& wanted) {
+  client::RemoteHints* const hints = client->capabilities().remote_hints;
+  if (hints == nullptr) {
+    return std::nullopt;
+  }
+  MaybeItems items;
+  for (const client::ItemKey& key : wanted) {
+    auto recalled = hints->Recall(key);
+    if (!recalled.has_value()) {
+      return std::nullopt;
+    }
+    items.push_back(std::move(*recalled));
+  }
+  return items;
+}
+
+Task<Result<MaybeItems>> AsFinishedRead(MaybeItems items) { co_return std::move(items); }
+
 }  // namespace
 
 FsResult<LoadedInode> InodeFromItems(InodeRef ref, const client::Item& item,
@@ -98,8 +120,13 @@ bool RecordFits(const pb::Inode& record) {
 Task<Result<std::vector<std::optional<client::Item>>>> GetItems(client::Client* client,
                                                                 std::vector<client::ItemKey> keys,
                                                                 Freshness freshness) {
-  return freshness == Freshness::kRecent ? client->GetRecent(std::move(keys))
-                                         : client->GetMany(std::move(keys));
+  if (freshness == Freshness::kAnyAge) {
+    if (std::optional<MaybeItems> recalled = RecallItems(client, keys)) {
+      return AsFinishedRead(std::move(*recalled));
+    }
+  }
+  return freshness == Freshness::kNow ? client->GetMany(std::move(keys))
+                                      : client->GetRecent(std::move(keys));
 }
 
 Task<FsResult<std::vector<std::optional<LoadedInode>>>> LoadInodes(client::Client* client,

@@ -57,6 +57,7 @@ Ino RealmAround(const LoadedInode& inode);
 enum class Freshness : uint8_t {
   kNow,
   kRecent,  // perhaps as it was a moment ago (Client::GetRecent)
+  kAnyAge,  // as kRecent, or of any age in a contended directory: only to plan what is asserted
 };
 
 // Decodes a record. `times` is a directory's item of that name, and `content` a file's c/<ino>,

@@ -25,6 +25,9 @@ class NumberingClient final : public client::ForwardingClient, public client::Re
   Task<bool> IsInReach(Bytes pk) override { co_return !unreachable.contains(pk); }
   client::Capabilities capabilities() override { return {.remote_hints = this}; }
   std::optional<client::Item> Peek(const client::ItemKey& /*key*/) override { return std::nullopt; }
+  std::optional<std::optional<client::Item>> Recall(const client::ItemKey& /*key*/) override {
+    return std::nullopt;
+  }
   void KeepWatching(Bytes /*pk*/) override {}
   void WarmUp(Bytes pk) override { warmed.push_back(std::move(pk)); }
 

@@ -26,7 +26,8 @@ Task<FsResult<Removed>> Namespace::Unlink(InodeRef dir, Bytes name, ExpectedInod
     co_return bad;
   }
   auto removed = co_await RecentThenNow(
-      [&](Freshness freshness) { return TryUnlink(dir, name, expected, freshness); });
+      [&](Freshness freshness) { return TryUnlink(dir, name, expected, freshness); },
+      Freshness::kAnyAge);
   co_return removed;
 }
 

@@ -58,9 +58,10 @@ Task<FsResult<RenameOutcome>> Namespace::Rename(InodeRef from_dir, Bytes from_na
       co_return bad;
     }
   }
-  auto outcome = co_await RecentThenNow([&](Freshness freshness) {
+  const auto attempt = [&](Freshness freshness) {
     return TryRename(from_dir, from_name, to_dir, to_name, mode, expected, freshness, nullptr);
-  });
+  };
+  auto outcome = co_await RecentThenNow(attempt, Freshness::kAnyAge);
   if (!outcome.ok() && outcome.error() == kNeedsMoveLock) {
     auto guard = co_await move_lock_.Lock();
     outcome = co_await RetryOnConflict(

@@ -47,6 +47,9 @@ class RemoteHints {
 
   // Returns a cached copy of any age, if there is one.
   virtual std::optional<Item> Peek(const ItemKey& key) = 0;
+  // Returns the item as it was last seen, at any age, if others change its key too often for
+  // GetRecent to have it. The inner value is empty if it was absent.
+  virtual std::optional<std::optional<Item>> Recall(const ItemKey& key) = 0;
   // Starts the work that the first transaction on `pk` would wait for. Stores no item.
   virtual void WarmUp(Bytes pk) = 0;
   // Counts `pk` as used, so that the ChangeFeed goes on reporting it.

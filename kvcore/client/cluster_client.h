@@ -132,6 +132,12 @@ class ClusterClient final : public Client,
   std::optional<Item> Peek(const ItemKey& key) override {
     return derives_tree() ? std::nullopt : recent_.Peek(key.pk, key.ck);
   }
+  std::optional<std::optional<Item>> Recall(const ItemKey& key) override {
+    if (derives_tree()) {
+      return std::nullopt;
+    }
+    return recent_.Recall(key.pk, key.ck, parts_.clock->MonotonicMicros());
+  }
   Task<Result<Bytes>> ReadChunk(ChunkId id, uint64_t offset, uint64_t size) override;
   Task<Result<ChunkInfo>> GetChunkInfo(ChunkId id) override;
   Task<Result<ChunkCopies>> GetChunkCopies(ChunkId id) override { return chunks_.Copies(id); }

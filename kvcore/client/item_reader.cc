@@ -104,6 +104,8 @@ Task<Result<ItemReader::Items>> ItemReader::GetOfKey(Bytes pk, std::vector<Bytes
   for (const Bytes& ck : cks) {
     request.add_cks(ck);
   }
+  // The replicas of a contended key seldom agree, so the primary would be asked anyway.
+  request.set_settled(source == Source::kCacheOrReplicas && parts_.cache->IsContended(pk, Now()));
   std::vector<CkRange> ranges;
   if (read_ahead > 0) {
     ranges = parts_.cache->ReadAheadRanges(pk, cks);

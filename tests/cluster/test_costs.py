@@ -6,16 +6,20 @@ the others."""
 import collections
 import os
 import re
+import sys
 import time
 from pathlib import Path
 
 import cluster_harness  # noqa: F401 (it puts harness on the path)
 import harness
+import network
+from cluster_harness import Cluster, together
 from operated_cluster import OperatedCluster
 
 COUNT = 400
 BATCH = 20
 METRICS_AGE = 1.2  # seconds for which a node caches its metrics
+RENAMES = "import os, sys\nfor n in range(60): os.rename(f'{sys.argv[1]}{n}', f'{sys.argv[1]}{n}.r')"
 
 
 class Costs(OperatedCluster):
@@ -70,6 +74,21 @@ class Costs(OperatedCluster):
         served = self.requests() - before
         self.assertGreaterEqual(served["submit"], 2000)
         self.assertLessEqual(served["install"], 2)
+
+    def test_four_mounts_rename_in_one_directory(self):
+        machines = network.Network(7)
+        self.addCleanup(machines.close)
+        self.cluster = Cluster(3, network=machines)
+        self.addCleanup(self.cluster.close)
+        self.cluster.start_all().wait_until_all_count()
+        tops = {number: self.cluster.mount(f"mnt{number}", machine=number).path for number in (4, 5, 6, 7)}
+        for number in range(1000):
+            Path(tops[4], f"{4 + number % 4}-{number // 4}").write_bytes(b"")
+        before, had = self.requests(), sum(map(machines.received, tops))
+        commands = [[sys.executable, "-c", RENAMES, f"{top}/{number}-"] for number, top in tops.items()]
+        together(*(lambda command=command: harness.run(command) for command in commands))
+        self.assertLessEqual((sum(map(machines.received, tops)) - had) / 240, 8000)
+        self.assertLessEqual((self.requests() - before)["read"] / 240, 6)
 
     def test_overwrite_and_fsync(self):
         self.start()

@@ -5,6 +5,15 @@
 #include "kvcore/model/keys.h"
 
 namespace kvfs::client {
+namespace {
+
+// One foreign change makes no contention, and about ten undisturbed reads end any.
+constexpr uint32_t kContentionPerChange = 6;
+constexpr uint32_t kMaxContention = 24;
+// A rename is planned from three items, which its lookups have just read.
+constexpr size_t kMaxRemembered = 64;
+
+}  // namespace
 
 const KnownItems* ItemCache::FreshItems(const Bytes& pk, int64_t now_micros) const {
   const auto at = pks_.find(pk);
@@ -43,6 +52,52 @@ std::optional<Item> ItemCache::Peek(const Bytes& pk, const Bytes& ck) const {
   std::lock_guard lock(mutex_);
   const auto at = pks_.find(pk);
   return at == pks_.end() ? std::nullopt : at->second.items.Find(ck).value_or(std::nullopt);
+}
+
+bool ItemCache::HasContention(const Content& content, int64_t now_micros) const {
+  return content.kept && content.contention > kContentionPerChange &&
+         now_micros - content.foreign_micros < options_.max_age_micros;
+}
+
+void ItemCache::NoteForeignChange(Content* content, int64_t now_micros) const {
+  if (now_micros - content->foreign_micros >= options_.max_age_micros) {
+    content->contention = 0;
+  }
+  content->contention = std::min(content->contention + kContentionPerChange, kMaxContention);
+  content->foreign_micros = std::max(content->foreign_micros, now_micros);
+}
+
+bool ItemCache::IsContended(const Bytes& pk, int64_t now_micros) const {
+  std::lock_guard lock(mutex_);
+  const auto at = pks_.find(pk);
+  return at != pks_.end() && HasContention(at->second, now_micros);
+}
+
+std::optional<std::optional<Item>> ItemCache::Recall(const Bytes& pk, const Bytes& ck,
+                                                     int64_t now_micros) const {
+  std::lock_guard lock(mutex_);
+  const auto at = pks_.find(pk);
+  if (at == pks_.end() || !HasContention(at->second, now_micros)) {
+    return std::nullopt;
+  }
+  std::optional<std::optional<Item>> found = at->second.items.Find(ck);
+  for (auto one = remembered_.begin(); one != remembered_.end() && !found.has_value(); ++one) {
+    if (one->ck == ck && one->pk == pk) {
+      found.emplace(one->item);
+    }
+  }
+  return found;
+}
+
+void ItemCache::Put(const Bytes& pk, const Ticket& ticket, const Bytes& ck,
+                    std::optional<Item> item, Content* content) {
+  if (HasContention(*content, ticket.began_micros)) {
+    remembered_.push_front({pk, ck, item});
+    if (remembered_.size() > kMaxRemembered) {
+      remembered_.pop_back();
+    }
+  }
+  content->items.Put(ck, std::move(item));
 }
 
 ItemCache::Ticket ItemCache::Begin(const Bytes& pk, int64_t now_micros) {
@@ -89,7 +144,12 @@ ItemCache::Content* ItemCache::Open(const Bytes& pk, const Ticket& ticket, const
     if (content.state == state) {
       return nullptr;  // a write, of which a read has told more
     }
+    if (content.state.has_value()) {
+      NoteForeignChange(&content, ticket.began_micros);
+    }
     Forget(&content);
+  } else if (content.contention > 0) {
+    --content.contention;
   }
   content.state = state;
   if (ticket.expiries == content.expiries) {
@@ -140,7 +200,7 @@ void ItemCache::Read(const Bytes& pk, const Ticket& ticket, const PkState& state
     if (item.has_value() && item->value().size() > options_.max_value_bytes) {
       content->items.PutWithoutValue(ck);
     } else {
-      content->items.Put(ck, std::move(item));
+      Put(pk, ticket, ck, std::move(item), content);
     }
   }
   Bound(content);
@@ -177,7 +237,7 @@ void ItemCache::Wrote(const Bytes& pk, const Ticket& ticket, const PkState& afte
                                 .tombstone = false,
                                 .value = write.value});
     }
-    content->items.Put(write.ck, std::move(item));
+    Put(pk, ticket, write.ck, std::move(item), content);
   }
   Bound(content);
 }
@@ -202,6 +262,9 @@ uint32_t ItemCache::ReadAheadLimit(const Bytes& pk, int64_t now_micros) const {
   std::lock_guard lock(mutex_);
   const auto at = pks_.find(pk);
   if (options_.max_age_micros == 0 || (at != pks_.end() && !at->second.kept)) {
+    return 0;
+  }
+  if (at != pks_.end() && HasContention(at->second, now_micros)) {
     return 0;
   }
   const KnownItems* const known = FreshItems(pk, now_micros);
@@ -244,10 +307,12 @@ void ItemCache::Drop(const Bytes& pk) {
   if (const auto at = pks_.find(pk); at != pks_.end()) {
     ThrowAway(&at->second);
   }
+  std::erase_if(remembered_, [&pk](const Remembered& one) { return one.pk == pk; });
 }
 
 void ItemCache::Clear() {
   std::lock_guard lock(mutex_);
+  remembered_.clear();
   pks_.clear();
   used_.clear();
   bytes_ = 0;

@@ -4,10 +4,14 @@
 // rest. So the content of a key is never older than the client's own writes and reads, and is of
 // one moment, which lies at most `max_age_micros` back.
 //
+// A key is *contended* while others change it between most of this client's requests. Fetching
+// ahead is then wasted, and the last few items are kept past their state, for Recall alone.
+//
 // Pure but for its lock; told the time. Bounded in bytes. Thread-safe.
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <list>
 #include <map>
 #include <mutex>
@@ -54,6 +58,12 @@ class ItemCache {
   // Returns the item whatever its age, or nullopt if it is absent or unknown.
   std::optional<Item> Peek(const Bytes& pk, const Bytes& ck) const;
 
+  bool IsContended(const Bytes& pk, int64_t now_micros) const;
+  // Returns the item of a contended key as it was last seen, in whatever state, or nullopt if it is
+  // unknown. The inner value is empty if it was absent.
+  std::optional<std::optional<Item>> Recall(const Bytes& pk, const Bytes& ck,
+                                            int64_t now_micros) const;
+
   // Before anything of the pk is asked for that the three below tell of.
   Ticket Begin(const Bytes& pk, int64_t now_micros);
   // A read has found this.
@@ -74,7 +84,8 @@ class ItemCache {
   // Of the pk nothing is to be kept; or it may be, as of all at first.
   void SetKept(const Bytes& pk, bool kept);
   // Returns how many items a read should fetch ahead: as many as are cached, so that the number
-  // doubles with each miss and starts again when the pk changes. 0 if they would not be kept.
+  // doubles with each miss and starts again when the pk changes. 0 if they would not be kept,
+  // or the key is contended.
   uint32_t ReadAheadLimit(const Bytes& pk, int64_t now_micros) const;
   // Returns the ranges to fetch together with `cks`: for each first byte, the next unknown ones.
   std::vector<Range> ReadAheadRanges(const Bytes& pk, const std::vector<Bytes>& cks) const;
@@ -96,7 +107,15 @@ class ItemCache {
     size_t counted_bytes = 0;   // its share of bytes_
     bool is_too_large = false;  // to be cached whole; stays when the rest is thrown away
     bool kept = true;           // stays, too
+    // Rises with each foreign change, and falls with each request that finds none. It stays, too.
+    uint32_t contention = 0;
+    int64_t foreign_micros = 0;  // when the last foreign change was found
     std::list<Bytes>::iterator use;
+  };
+  struct Remembered {
+    Bytes pk;
+    Bytes ck;
+    std::optional<Item> item;
   };
   using Pks = std::map<Bytes, Content>;
 
@@ -104,6 +123,11 @@ class ItemCache {
   const KnownItems* FreshItems(const Bytes& pk, int64_t now_micros) const;
   // The content that is to be told of `state`; null where it knows better, or was changed since.
   Content* Open(const Bytes& pk, const Ticket& ticket, const PkState& state, bool is_next);
+  bool HasContention(const Content& content, int64_t now_micros) const;
+  void NoteForeignChange(Content* content, int64_t now_micros) const;
+  // Records an item or its absence in `content`, and for Recall if the key is contended.
+  void Put(const Bytes& pk, const Ticket& ticket, const Bytes& ck, std::optional<Item> item,
+           Content* content);
   void Forget(Content* content);
   // So that what is under way does not bring back what is older than what was known.
   void ThrowAway(Content* content);
@@ -113,6 +137,7 @@ class ItemCache {
   mutable std::mutex mutex_;  // guards the rest
   Pks pks_;
   std::list<Bytes> used_;  // the pks, the one used last in front
+  std::deque<Remembered> remembered_;  // of contended keys, the latest in front; a few dozen
   size_t bytes_ = 0;
   uint64_t last_change_ = 0;
 };

@@ -222,6 +222,34 @@ TEST_F(ItemCacheTest, ExpiredItemsReturnOnlyAfterALaterRequestConfirmsThem) {
   EXPECT_EQ(Find("b"), "own");
 }
 
+TEST_F(ItemCacheTest, ContendedKeyIsNotReadAheadAndItsItemsCanBeRecalled) {
+  Read(1, "a", "one");
+  Read(3, "b", "two");
+  EXPECT_FALSE(cache_.IsContended(kPk, kSecond));
+  EXPECT_FALSE(cache_.Recall(kPk, "b", kSecond).has_value());
+  Read(5, "c", "three");
+  Read(7, "d", "four");
+  EXPECT_EQ(cache_.ReadAheadLimit(kPk, kSecond), 0U);
+  EXPECT_EQ(Find("c"), "?");
+  const auto recalled = cache_.Recall(kPk, "c", kSecond);
+  ASSERT_TRUE(recalled.has_value() && recalled->has_value());
+  EXPECT_EQ((*recalled)->value(), "three");
+  cache_.Drop(kPk);  // as after a failed precondition
+  EXPECT_FALSE(cache_.Recall(kPk, "c", kSecond).has_value());
+}
+
+TEST_F(ItemCacheTest, ContentionEndsWithTimeOrWithUndisturbedReads) {
+  for (uint64_t seq = 1; seq < 20; seq += 2) {
+    Read(seq, "a", "x");
+  }
+  ASSERT_TRUE(cache_.IsContended(kPk, kSecond));
+  EXPECT_FALSE(cache_.IsContended(kPk, 2 * kSecond));
+  for (int i = 0; i < 20; ++i) {
+    Read(19, "a", "x");
+  }
+  EXPECT_EQ(cache_.ReadAheadLimit(kPk, kSecond), options_.min_read_ahead);
+}
+
 TEST(ItemCache, KeepsNothingWhereItIsToKeepNothing) {
   ItemCache cache({.max_age_micros = 0});
   ItemCache::Found found;

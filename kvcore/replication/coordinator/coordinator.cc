@@ -400,12 +400,15 @@ struct Coordinator::Lookup {
   Status last{};
   std::string cause{};  // see WithCause()
   bool was_repaired = false;
+  bool starts_at_primary = false;
 };
 
 Task<Result<pb::ReadReply>> Coordinator::Query(pb::ReadRequest request, env::Deadline deadline,
                                                Level level, Without without) {
   without.available &= !IsWide(level);
   Lookup call{std::move(request), deadline, level, std::move(without)};
+  call.starts_at_primary = call.request.settled() && level == Level::kQuorum;
+  call.request.clear_settled();
   co_return co_await QueryTrunk(&call);
 }
 
@@ -416,7 +419,7 @@ Task<Result<pb::ReadReply>> Coordinator::QueryTrunk(Lookup* call) {
   Status unfit;  // why the router last rejected every replica that reaches no majority
   for (bool is_first = true; !answer.has_value(); is_first = false) {
     // Again: for all homes to agree, what the primary settles has to reach them.
-    if (is_first || call->level != Level::kQuorum) {
+    if ((is_first && !call->starts_at_primary) || call->level != Level::kQuorum) {
       auto at_once = co_await reader_.Read(call->request, call->level);
       if (at_once.has_value()) {
         co_return std::move(*at_once);

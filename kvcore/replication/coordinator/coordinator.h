@@ -90,6 +90,7 @@ class Coordinator {
   // The same for items, outcomes and ranges, as they are stored. The reply is ok(). If no majority
   // answers, and where that is available, what one home and its branch have; then it is
   // degraded().
+  // With `request.settled()`, a read at a majority goes straight to the primary.
   Task<Result<pb::ReadReply>> Query(pb::ReadRequest request, env::Deadline deadline,
                                     Level level = Level::kQuorum, Without without = {});
 
