@@ -93,7 +93,12 @@ Task<Result<ItemReader::Items>> ItemReader::GetOfKey(Bytes pk, std::vector<Bytes
   }
   uint32_t read_ahead = 0;
   if (source == Source::kCacheOrReplicas) {
-    if (auto cached = parts_.cache->FindAll(pk, cks, Now())) {
+    auto cached = parts_.cache->FindAll(pk, cks, Now());
+    if (!cached.has_value()) {  // the last step of an own commit may be about to show them again
+      co_await parts_.committer->WaitForApply(pk);
+      cached = parts_.cache->FindAll(pk, cks, Now());
+    }
+    if (cached.has_value()) {
       parts_.watcher->Used(pk);
       co_return std::move(*cached);
     }

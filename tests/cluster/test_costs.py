@@ -90,6 +90,19 @@ class Costs(OperatedCluster):
         self.assertLessEqual((sum(map(machines.received, tops)) - had) / 240, 8000)
         self.assertLessEqual((self.requests() - before)["read"] / 240, 6)
 
+    def test_move_to_another_directory_needs_no_read(self):
+        self.start()
+        source, target = Path(self.mount.path, "source"), Path(self.mount.path, "target")
+        source.mkdir()
+        target.mkdir()
+        for number in range(COUNT):
+            (source / str(number)).touch()
+        before = self.requests()
+        for number in range(COUNT):
+            (source / str(number)).rename(target / str(number))
+        # Each second, the root is read again, and background jobs read too.
+        self.assertLessEqual((self.requests() - before)["read"], COUNT / 4)
+
     def test_overwrite_and_fsync(self):
         self.start()
         with open(Path(self.mount.path, "file"), "wb", buffering=0) as file:

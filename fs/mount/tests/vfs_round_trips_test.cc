@@ -239,6 +239,23 @@ TEST_F(RoundTripTest, ChangeInOneDirectoryTakesOneTransaction) {
   }
 }
 
+TEST_F(RoundTripTest, MoveToAnotherDirectoryTakesNoRead) {
+  const Ino other = Get(vfs_->MakeDirectory(kRootIno, "other", 0755, who_)).attr.ino;
+  MakeEmptyFiles(10);
+  const auto move_file = [&](int number) {
+    const Bytes name = std::to_string(number);
+    EXPECT_FALSE(nodes_.Run(vfs_->Lookup(other, name)).ok());
+    Do(vfs_->Rename(dir_, name, other, name, RenameMode()));
+    EXPECT_TRUE(nodes_.Run(vfs_->Lookup(other, name)).ok());
+    EXPECT_FALSE(nodes_.Run(vfs_->Lookup(dir_, name)).ok());
+  };
+  move_file(0);  // fills the caches
+  for (int number = 1; number < 10; ++number) {
+    RoundTrips([&] { move_file(number); });
+    EXPECT_EQ(served_[Method::kRead], 0);
+  }
+}
+
 TEST_F(RoundTripTest, MkdirAndRmdirTakeOneForTheirTwoTransactions) {
   for (int i = 0; i < 10; ++i) {
     EXPECT_EQ(RoundTrips([&] { Do(vfs_->MakeDirectory(dir_, "sub", 0755, who_)); }), 1);

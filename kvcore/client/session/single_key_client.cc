@@ -16,6 +16,21 @@ namespace {
 
 constexpr int64_t kResubmitMicros = 10'000'000;  // for each further attempt of a hard mount
 
+bool IsIntentWrite(const Write& write) { return write.ck[0] == replication::kIntentTag; }
+
+// Whether `txn` only leaves an intent, in a key that has none (intent.h: Prepare).
+bool OnlyLeavesIntent(const Txn& txn) {
+  return txn.writes.size() == 1 && IsIntentWrite(txn.writes[0]) &&
+         txn.writes[0].kind == Write::Kind::kPut && !txn.asserts.empty() &&
+         txn.asserts[0].kind == Assert::Kind::kPrefixEmpty;
+}
+
+// Whether `txn` applies or removes an intent, with its last write (intent.h: Carry, Withdraw).
+bool EndsIntent(const Txn& txn) {
+  return !txn.writes.empty() && IsIntentWrite(txn.writes.back()) &&
+         txn.writes.back().kind == Write::Kind::kErase;
+}
+
 }  // namespace
 
 SingleKeyClient::SingleKeyClient(const Options& options, const Parts& parts)
@@ -162,21 +177,43 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
     MarkStale(pk);
   }
 
-  // A step of a multi-key commit does not show all that the commit writes, so it is not cached.
-  const bool touches_intent = std::ranges::any_of(
-      writes, [](const Write& write) { return write.ck[0] == replication::kIntentTag; });
-  if (result.status.ok() && !result.degraded && result.time != 0 && !touches_intent) {
-    parts_.cache->Wrote(pk, ticket, result.states[0], writes, result.versions[0], result.time,
-                        sent.is_new_pk);
-  } else {
-    parts_.cache->Drop(pk);
-  }
+  UpdateCache(sent, ticket, result);
   // Writes that need a majority (access times, sweeps) are not recorded: reading them back is not
   // worth making the directory unreadable at a replica that lacks them.
   if (result.status.ok() && holder == 0 && !writes.empty() && !fallback.gives_up) {
     guard_.WroteToTrunk({std::move(sent), op, result.versions[0], result.states[0], result.time});
   }
   co_return result;
+}
+
+void SingleKeyClient::UpdateCache(const Txn& txn, const ItemCache::Ticket& ticket,
+                                  const CommitResult& result) const {
+  ItemCache* const cache = parts_.cache;
+  if (!result.status.ok() || result.degraded || result.time == 0) {
+    cache->Drop(txn.pk);
+    return;
+  }
+  const replication::PkState after = result.states[0];
+  if (std::ranges::none_of(txn.writes, IsIntentWrite)) {
+    cache->Wrote(txn.pk, ticket, after, txn.writes, result.versions[0], result.time, txn.is_new_pk);
+    return;
+  }
+  if (OnlyLeavesIntent(txn)) {
+    // The commit may be decided at any moment, so the items stay hidden until the intent ends.
+    cache->Expire(txn.pk);
+    cache->Wrote(txn.pk, ticket, after, {}, result.versions[0], result.time);
+    return;
+  }
+  // A read that meets an intent caches nothing, so only the case above leads to this state.
+  const std::optional<replication::PkState> known = cache->StateOf(txn.pk);
+  const bool follows_own_intent =
+      known.has_value() && known->epoch == after.epoch && known->seq + 1 == after.seq;
+  if (EndsIntent(txn) && follows_own_intent) {
+    const std::vector<Write> applied(txn.writes.begin(), txn.writes.end() - 1);
+    cache->Wrote(txn.pk, ticket, after, applied, result.versions[0], result.time);
+    return;
+  }
+  cache->Drop(txn.pk);
 }
 
 void SingleKeyClient::FinishAfterMerge(const Bytes& pk, OpId op) {

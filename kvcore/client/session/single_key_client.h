@@ -114,6 +114,9 @@ class SingleKeyClient {
   Task<Result<replication::pb::ReadReply>> Query(replication::pb::ReadRequest request,
                                                  env::Deadline deadline, replication::Level level,
                                                  SessionGuard::Access access);
+  // Brings the cache up to date with `txn`, or empties it of the key.
+  void UpdateCache(const Txn& txn, const ItemCache::Ticket& ticket,
+                   const CommitResult& result) const;
   int64_t Now() const { return parts_.clock->MonotonicMicros(); }
 
   const Options options_;
