@@ -138,25 +138,23 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
   const bool is_follow_up = follow_up != nullptr && follow_up->request.pk() == pk;
   const ItemCache::Ticket ticket =
       is_follow_up ? follow_up->ticket : parts_.cache->Begin(pk, Now());
-  Txn sent = txn;
-  const std::vector<Write>& writes = sent.writes;
   std::optional<pb::SubmitRequest> offer;  // for the replicas in this client's datacentre
   if (options_.write_level == Level::kLocalQuorum && fallback.available) {
     offer = replication::DegradedRequest(txn, op, /*attempt=*/2, sync, parts_.ops->Watermark(),
                                          fallback);
   }
 
-  CommitResult result =
-      co_await parts_.coordinator->Submit(std::move(txn), op, /*first_attempt=*/true, sync,
-                                          deadline, parts_.ops->Watermark(), fallback, follow_up);
+  CommitResult result = co_await parts_.coordinator->SubmitBorrowed(
+      &txn, op, /*first_attempt=*/true, sync, deadline, parts_.ops->Watermark(), fallback,
+      follow_up);
   if (!fallback.gives_up && parts_.outage->Covers(result.status)) {
     // Under the same operation id, so that a transaction whose reply was lost happens once.
     while (parts_.outage->Covers(result.status)) {
       const bool is_first_attempt = result.status.code() == Code::kUnavailable;
       co_await parts_.outage->Pause(result.status);
       deadline = DeadlineIn(kResubmitMicros);
-      result = co_await parts_.coordinator->Submit(sent, op, is_first_attempt, sync, deadline,
-                                                   parts_.ops->Watermark(), fallback);
+      result = co_await parts_.coordinator->SubmitBorrowed(
+          &txn, op, is_first_attempt, sync, deadline, parts_.ops->Watermark(), fallback);
     }
     parts_.outage->NoteEnd(result.status);
   }
@@ -177,11 +175,11 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
     MarkStale(pk);
   }
 
-  UpdateCache(sent, ticket, result);
+  UpdateCache(txn, ticket, result);
   // Writes that need a majority (access times, sweeps) are not recorded: reading them back is not
   // worth making the directory unreadable at a replica that lacks them.
-  if (result.status.ok() && holder == 0 && !writes.empty() && !fallback.gives_up) {
-    guard_.WroteToTrunk({std::move(sent), op, result.versions[0], result.states[0], result.time});
+  if (result.status.ok() && holder == 0 && !txn.writes.empty() && !fallback.gives_up) {
+    guard_.WroteToTrunk({std::move(txn), op, result.versions[0], result.states[0], result.time});
   }
   co_return result;
 }

@@ -118,7 +118,7 @@ Task<Result<Bytes>> Coordinator::SendWith(FollowUp* follow_up, env::NodeId home,
 
 // One call of Submit().
 struct Coordinator::Submission {
-  Txn txn;
+  const Txn& txn;
   OpId op;
   bool sync;
   uint64_t settled;
@@ -137,10 +137,17 @@ bool Coordinator::HasWaitedForMajority(const Submission& call) const {
 Task<CommitResult> Coordinator::Submit(Txn txn, OpId op, bool first_attempt, bool sync,
                                        env::Deadline deadline, uint64_t settled, Without without,
                                        FollowUp* follow_up) {
+  co_return co_await SubmitBorrowed(&txn, op, first_attempt, sync, deadline, settled,
+                                    std::move(without), follow_up);
+}
+
+Task<CommitResult> Coordinator::SubmitBorrowed(const Txn* txn, OpId op, bool first_attempt,
+                                               bool sync, env::Deadline deadline, uint64_t settled,
+                                               Without without, FollowUp* follow_up) {
   const int64_t now = clock_->MonotonicMicros();
-  SubmitProgress progress(first_attempt, without.available, /*is_idempotent=*/IsIntentStep(txn));
-  Submission call{std::move(txn),      op,  sync, settled, deadline, std::move(without),
-                  std::move(progress), now, now};
+  SubmitProgress progress(first_attempt, without.available, /*is_idempotent=*/IsIntentStep(*txn));
+  Submission call{*txn, op, sync, settled, deadline, std::move(without), std::move(progress),
+                  now,  now};
   if (follow_up != nullptr && follow_up->request.pk() == call.txn.pk) {
     const auto& answer = std::exchange(follow_up, nullptr)->answer;
     if (answer.has_value() && !call.progress.Take(*answer, {}).has_value()) {

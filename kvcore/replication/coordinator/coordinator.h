@@ -80,6 +80,10 @@ class Coordinator {
   Task<CommitResult> Submit(Txn txn, OpId op, bool first_attempt, bool sync, env::Deadline deadline,
                             uint64_t settled = 0, Without without = {},
                             FollowUp* follow_up = nullptr);
+  // As Submit, for a caller that needs the transaction afterwards. `txn` must outlive the task.
+  Task<CommitResult> SubmitBorrowed(const Txn* txn, OpId op, bool first_attempt, bool sync,
+                                    env::Deadline deadline, uint64_t settled, Without without,
+                                    FollowUp* follow_up = nullptr);
 
   // The items of some keys of one pk as they are at one moment, in the order of `cks`:
   // linearizable, unless `level` is a weak one.

@@ -76,11 +76,12 @@ Task<Quorum::Verdict> Pusher::Push(std::vector<std::vector<env::NodeId>> groups,
   pb::HomeReply own;
   own.set_granted(true);
   round->Answer(self_, own);
+  const auto body = std::make_shared<const Bytes>(entry->SerializeAsString());
   for (std::vector<env::NodeId>& homes : groups) {
     if (homes.size() > 1) {
-      tasks_.Start(PushToSite(std::move(homes), reign, entry, round));
+      tasks_.Start(PushToSite(std::move(homes), reign, entry, body, round));
     } else if (homes.front() != self_) {
-      tasks_.Start(PushTo(homes.front(), reign, entry, round));
+      tasks_.Start(PushTo(homes.front(), reign, entry, body, round));
     }
   }
   const Quorum::Verdict verdict = co_await round->Wait();
@@ -98,12 +99,11 @@ int64_t Pusher::ApplyMicros(const pb::ApplyRequest& entry, const Bytes& body) co
 }
 
 Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry entry,
-                              std::shared_ptr<Round> round) {
-  Bytes body = entry->SerializeAsString();
-  const int64_t timeout = ApplyMicros(*entry, body);
+                              std::shared_ptr<const Bytes> body, std::shared_ptr<Round> round) {
+  const int64_t timeout = ApplyMicros(*entry, *body);
   std::vector<env::NodeId> asked = homes;
   const SiteAnswers answers =
-      co_await relay_.Call(std::move(asked), Method::kApply, std::move(body), timeout);
+      co_await relay_.Call(std::move(asked), Method::kApply, *body, timeout);
   for (const env::NodeId home : homes) {
     const auto answer = answers.find(home);
     const auto reply =
@@ -112,7 +112,7 @@ Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry
             : Parse<pb::HomeReply>(answer->second);
     if (!reply.ok() || (reply->granted() && !reply->applied())) {
       if (!round->IsDecided()) {
-        tasks_.Start(PushTo(home, reign, entry, round));
+        tasks_.Start(PushTo(home, reign, entry, body, round));
       } else if (missed_) {
         missed_(home, entry->pk());
       }
@@ -126,14 +126,12 @@ Task<void> Pusher::PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry
 }
 
 Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Entry entry,
-                          std::shared_ptr<Round> round) {
-  const Bytes body = entry->SerializeAsString();
-  const int64_t timeout = ApplyMicros(*entry, body);
+                          std::shared_ptr<const Bytes> body, std::shared_ptr<Round> round) {
+  const int64_t timeout = ApplyMicros(*entry, *body);
   // The first attempt is made even if another replica has completed the majority: a replica that
   // is left out needs a state transfer.
   for (bool is_first = true; is_first || !round->IsDecided(); is_first = false) {
-    Bytes copy = body;
-    auto reply = co_await Call(home, Method::kApply, std::move(copy), timeout);
+    auto reply = co_await Call(home, Method::kApply, *body, timeout);
     if (reply.ok() && reply->granted() && !reply->applied()) {
       const PkState next = FromProto(entry->next());
       reply = co_await Install(home, reign, entry->pk(), next, entry->sync());

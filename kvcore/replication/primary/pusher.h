@@ -66,9 +66,11 @@ class Pusher {
  private:
   Task<void> AskOne(env::NodeId home, Reign reign, Method method, std::shared_ptr<const Bytes> body,
                     std::shared_ptr<Round> round);
-  Task<void> PushTo(env::NodeId home, Reign reign, Entry entry, std::shared_ptr<Round> round);
+  // `body` is `entry`, encoded once for all replicas.
+  Task<void> PushTo(env::NodeId home, Reign reign, Entry entry, std::shared_ptr<const Bytes> body,
+                    std::shared_ptr<Round> round);
   Task<void> PushToSite(std::vector<env::NodeId> homes, Reign reign, Entry entry,
-                        std::shared_ptr<Round> round);
+                        std::shared_ptr<const Bytes> body, std::shared_ptr<Round> round);
   // A large one, as of a merge, takes its time.
   int64_t ApplyMicros(const pb::ApplyRequest& entry, const Bytes& body) const;
   void Answer(env::NodeId home, const Reign& reign, const pb::HomeReply& reply, Round* round);

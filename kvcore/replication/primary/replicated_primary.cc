@@ -338,9 +338,8 @@ Task<Status> ReplicatedPrimary::Replicate(const Hold& hold, pb::ApplyRequest req
   Electorate electorate = parts_.placement->ElectorateOf(hold.reign.partition);
   const auto entry = std::make_shared<const pb::ApplyRequest>(std::move(request));
   // Here first: what cannot be written here is refused before anybody has it.
-  pb::ApplyRequest own = *entry;
-  own.set_sync(false);  // below, while the others do
-  const auto applied = co_await parts_.replica->home.Apply(std::move(own));
+  // It is synced below, while the others do.
+  const auto applied = co_await parts_.replica->home.ApplyBorrowed(entry.get(), /*sync=*/false);
   if (!applied.ok()) {
     const auto state = parts_.replica->store.StateOf(entry->pk());
     if (state.ok() && *state == FromProto(entry->previous())) {

@@ -100,11 +100,15 @@ Task<Result<pb::HomeReply>> Home::State(Bytes pk, Epoch epoch) {
 }
 
 Task<Result<pb::HomeReply>> Home::Apply(pb::ApplyRequest request) {
+  co_return co_await ApplyBorrowed(&request, request.sync());
+}
+
+Task<Result<pb::HomeReply>> Home::ApplyBorrowed(const pb::ApplyRequest* borrowed, bool sync) {
+  const pb::ApplyRequest& request = *borrowed;
   const uint32_t partition = replica_->PartitionOfKey(request.pk());
   const Bytes prefix = PkPrefix(request.pk());
   const Epoch epoch = FromProto(request.epoch());
   const PkState next = FromProto(request.next());
-  const bool sync = request.sync();
   const Status admitted = co_await store_->Admit(static_cast<uint64_t>(request.ByteSizeLong()));
   const bool is_full = admitted.code() == Code::kNoSpace;
   if (!admitted.ok() && !is_full) {

@@ -49,6 +49,8 @@ class Home {
   Task<Result<pb::HomeReply>> State(Bytes pk, Epoch epoch);
   // Takes what is decided also where only the reserve of the store is left, and says so.
   Task<Result<pb::HomeReply>> Apply(pb::ApplyRequest request);
+  // As Apply, with `sync` in place of the request's. `borrowed` must outlive the task.
+  Task<Result<pb::HomeReply>> ApplyBorrowed(const pb::ApplyRequest* borrowed, bool sync);
   // What this home holds, committed or not. kInvalidArgument: not of the `realm` that whoever asks
   // is limited to, as far as is known here.
   Task<Result<pb::ReadReply>> Read(pb::ReadRequest request, Realm realm = {});
