@@ -21,7 +21,7 @@ bool IsKnownNote(ByteView name) {
   constexpr std::array kNames = std::to_array<ByteView>(
       {"identity", "dots", "inodes", "lives", "incarnation", "new-store", "known-nodes",
        "takes-part", "inode-reserve", "settings", "scrub", "former-homes", "access", "boot", "positions",
-       "check-content"});
+       "check-content", "maintenance"});
   constexpr std::array kPrefixes =
       std::to_array<ByteView>({"promise", "unsynced", "chunk-hint", "merkle-", "layout", "staged",
                                "branch-log", "invitation/", "vault/", "vaults/", "partition-hint",
