@@ -331,6 +331,11 @@ pb::SubmitRequest ToProto(const Txn& txn, const OpId& op, uint32_t attempt, bool
     entry->set_ck(write.ck);
     entry->set_value(write.value);
     entry->set_erase(write.kind == Write::Kind::kErase);
+    for (const versioning::Dot& dot : write.kept) {
+      pb::Dot* const kept = entry->add_kept();
+      kept->set_epoch(dot.epoch);
+      kept->set_counter(dot.counter);
+    }
   }
   for (const auto& [work, value] : txn.work_puts) {
     pb::Entry* const entry = request.add_work();
@@ -377,6 +382,9 @@ Txn TxnOf(const pb::SubmitRequest& request) {
   for (const pb::Entry& entry : request.entries()) {
     txn.writes.push_back(
         {entry.erase() ? Write::Kind::kErase : Write::Kind::kPut, entry.ck(), entry.value()});
+    for (const pb::Dot& kept : entry.kept()) {
+      txn.writes.back().kept.push_back({kept.epoch(), kept.counter()});
+    }
   }
   for (const pb::Entry& entry : request.work()) {
     auto work = DecodeWorkCk(entry.ck());

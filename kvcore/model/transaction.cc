@@ -7,6 +7,7 @@
 
 #include "kvcore/base/coding.h"
 #include "kvcore/model/cluster_items.h"
+#include "kvcore/model/filesystem_keys.h"
 #include "kvcore/model/merged_work.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/versioning/hybrid_clock.h"
@@ -63,6 +64,8 @@ class Planner {
     for (const Write& write : txn_.writes) {
       if (const auto seen = overtaken.find(write.ck); seen != overtaken.end()) {
         KVFS_RETURN_IF_ERROR(WriteBeside(write, seen->second));
+      } else if (!write.kept.empty()) {
+        KVFS_RETURN_IF_ERROR(WriteKeepingSiblings(write));
       } else if (write.kind == Write::Kind::kErase) {
         Erase(Key(write.ck));
       } else if (write.ck.starts_with(kIntentTag)) {
@@ -145,6 +148,26 @@ class Planner {
     StoreWrite& write = plan_.writes.emplace_back();
     write.key = std::move(key);
     write.value = std::move(encoded);
+    return Status::Ok();
+  }
+
+  Status WriteKeepingSiblings(const Write& write) {
+    KVFS_ASSIGN_OR_RETURN(VersionedValue value, Current(items_, Key(write.ck)));
+    std::erase_if(value.siblings, [&](const Sibling& sibling) {
+      return !std::ranges::contains(write.kept, sibling.dot) || sibling.dot == context_.dot;
+    });
+    if (write.kind == Write::Kind::kPut) {
+      value.siblings.push_back({context_.dot, context_.time, false, write.value});
+      std::ranges::sort(value.siblings, {}, &Sibling::dot);
+      value.context = versioning::Join(value.context, {context_.dot});
+    }
+    if (value.siblings.empty()) {
+      Erase(Key(write.ck));
+      return Status::Ok();
+    }
+    StoreWrite& put = plan_.writes.emplace_back();
+    put.key = Key(write.ck);
+    versioning::Encode(value, &put.value);
     return Status::Ok();
   }
 
@@ -308,6 +331,10 @@ Status CheckTxn(const Txn& txn) {
     KVFS_RETURN_IF_ERROR(CheckUserCk(write.ck));
     if (write.value.size() > kMaxItemBytes) {
       return Status::InvalidArgument("an item cannot exceed 16 MiB");
+    }
+    // Intents and the items of a subtree's border are checked as lone values.
+    if (!write.kept.empty() && IsFilesystemPk(txn.pk)) {
+      return Status::InvalidArgument("a write to an item of the filesystem cannot keep siblings");
     }
   }
   for (const auto& [work, value] : txn.work_puts) {

@@ -58,6 +58,8 @@ struct Write {
   Kind kind = Kind::kPut;
   Bytes ck;
   Bytes value;
+  // Siblings of the item that stay beside the write, by their dots. All others are replaced.
+  std::vector<versioning::Dot> kept{};
 };
 
 // A line of the work index of the partition that pk lies in: background jobs found again after a
