@@ -38,7 +38,8 @@ weight and datacentre. /etc/kvfs/kvfsd.toml describes every setting.
 
 To use keys, run `kvfs-admin keygen FILE` on each machine; it prints the public
 key. The --allow file is the same everywhere and has one key per line:
-"NODE KEY" for a node, "client KEY" for a mount, "admin KEY" for kvfs-admin.
+"NODE KEY" for a node, "client KEY" for a mount, "admin KEY" for kvfs-admin,
+"kv KEY" for `kvfs-admin kv` alone.
 
 kvfsd runs in the foreground, prints a line to standard output when it is ready,
 and logs to standard error. On SIGTERM or Ctrl-C it stops accepting requests,

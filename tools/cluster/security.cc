@@ -31,6 +31,7 @@ constexpr char kSecret[] = "secret";
 constexpr char kSealed[] = "sealed";
 constexpr char kClient[] = "client";
 constexpr char kAdmin[] = "admin";
+constexpr char kKvWord[] = "kv";
 
 using SealedSecret = std::array<uint8_t, 32 + engine::Cipher::kOverheadBytes>;
 // The store's own key is at position 0.
@@ -90,7 +91,8 @@ Status AddLine(std::vector<std::string_view> words, Security* security) {
   }
   if (words.size() < 2 || !ParseKeyText(words[1], &grant.key)) {
     return Status::InvalidArgument(
-        "must be 'NODE KEY', 'client KEY' or 'admin KEY', where KEY has 64 hexadecimal digits");
+        "must be 'NODE KEY', 'client KEY', 'kv KEY' or 'admin KEY', where KEY has 64 hexadecimal "
+        "digits");
   }
   node::AccessKey second;
   if (std::any_of(words.begin() + 2, words.end(),
@@ -102,13 +104,15 @@ Status AddLine(std::vector<std::string_view> words, Security* security) {
   }
   if (EqualsIgnoringCase(words[0], kAdmin)) {
     grant.role = node::Role::kAdmin;
+  } else if (EqualsIgnoringCase(words[0], kKvWord)) {
+    grant.role = node::Role::kKv;
   } else if (!EqualsIgnoringCase(words[0], kClient)) {
     const auto [end, error] =
         std::from_chars(words[0].data(), words[0].data() + words[0].size(), grant.node);
     if (error != std::errc() || end != words[0].data() + words[0].size() || grant.node == 0 ||
         grant.node >> 63 != 0) {
       return Status::InvalidArgument(
-          "must start with a node id (1 or higher), 'client' or 'admin'");
+          "must start with a node id (1 or higher), 'client', 'kv' or 'admin'");
     }
     grant.role = node::Role::kNode;
     if (!security->nodes.emplace(grant.node, grant.key).second) {

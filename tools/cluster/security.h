@@ -39,7 +39,8 @@ Status SealKeyFile(const std::string& path, const SecretKey& owner_key);
 bool ParseKeyText(std::string_view text, std::array<uint8_t, 32>* key);
 std::string KeyText(const std::array<uint8_t, 32>& key);
 // Lines of "NUMBER KEY" for nodes, "client KEY" for who mounts, and "admin KEY" for who
-// administrates too; one more word is a name, and any other text a comment.
+// administrates too; "kv KEY" is for `kvfs-admin kv` alone. One more word is a name, and any other
+// text a comment.
 // kInvalidArgument naming the line.
 Result<Security> ParseAllowList(std::string_view text);
 

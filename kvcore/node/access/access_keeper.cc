@@ -6,6 +6,7 @@
 #include "kvcore/base/hash.h"
 #include "kvcore/journal/state/shared.h"
 #include "kvcore/model/keys.h"
+#include "kvcore/node/access/kv_key_rule.h"
 #include "kvcore/node/access/read_only_rule.h"
 #include "kvcore/proto/rpc.pb.h"
 
@@ -35,6 +36,7 @@ bool IsForClients(Method method) {
     case Method::kListChunks:
     case Method::kMembers:
     case Method::kMergeNow:
+    case Method::kRepair:  // read repair
     case Method::kRelay:  // what is in it is looked at too
     case Method::kWatch:
     case Method::kTreeRead:
@@ -45,7 +47,7 @@ bool IsForClients(Method method) {
   }
 }
 
-// Of those for clients. (kMergeNow and kSync have nodes do what they would do anyway.)
+// Of those for clients. (kMergeNow, kRepair and kSync have nodes do what they would do anyway.)
 bool Changes(Method method) {
   return method == Method::kSubmit || method == Method::kPutChunk || method == Method::kDropChunk ||
          method == Method::kTreeCommit;
@@ -407,6 +409,15 @@ Result<replication::Realm> AccessKeeper::Check(env::NodeId from, Method method,
     return method == Method::kRedeem
                ? Result<replication::Realm>(grant.realm)
                : Refuse(grant, Status::InvalidArgument("a token only allows `kvfs join`"));
+  }
+  if (grant.role == Role::kKv) {
+    Status allowed = CheckKvKeyRequest(
+        {.is_read_only = grant.is_read_only, .derives_tree = parts_.peers->derives_tree()}, method,
+        body);
+    if (!allowed.ok()) {
+      return Refuse(grant, std::move(allowed));
+    }
+    return grant.realm;
   }
   if (grant.role == Role::kNode && grant.is_read_only && !read_only::MayRequestAsClient(method)) {
     return Refuse(grant, Status::ReadOnly("the key of a machine that was invited with --read-only "

@@ -110,7 +110,7 @@ TEST_F(AccessKeeperTest, WhatEachMayDo) {
   EXPECT_TRUE(May(1, 11, Method::kAdmin));
   EXPECT_TRUE(May(1, 2, Method::kAdmin));  // a client with the key of a node
   for (const Method method : {Method::kApply, Method::kPromise, Method::kInstall, Method::kAccess,
-                              Method::kLayout, Method::kMerge, Method::kRepair}) {
+                              Method::kLayout, Method::kMerge}) {
     EXPECT_FALSE(May(1, 11, method)) << static_cast<int>(method);
     EXPECT_TRUE(keepers_[1]->Check(2, method).ok());
   }
@@ -124,6 +124,18 @@ TEST_F(AccessKeeperTest, RefusedRequestIsLoggedOnceWithItsKey) {
   EXPECT_FALSE(May(1, 10, Method::kAdmin));
   ASSERT_EQ(warnings_.size(), 1u);
   EXPECT_NE(warnings_[0].find("key 0a" + std::string(62, '0')), std::string::npos) << warnings_[0];
+}
+
+TEST_F(AccessKeeperTest, ClientMayAskForReadRepair) {
+  EXPECT_TRUE(May(1, 10, Method::kRepair));
+  EXPECT_TRUE(warnings_.empty());
+}
+
+TEST_F(AccessKeeperTest, KvKeyReachesAllNodesAndCannotMount) {
+  ASSERT_TRUE(scheduler_.Run(keepers_[1]->Add(Of(12, Role::kKv))).ok());
+  EXPECT_TRUE(May(2, 12, Method::kMembers));
+  EXPECT_FALSE(May(2, 12, Method::kRead));
+  EXPECT_FALSE(May(2, 12, Method::kSubmit));
 }
 
 TEST_F(AccessKeeperTest, AKeyMayBeForReadingOnly) {

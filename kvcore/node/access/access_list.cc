@@ -69,7 +69,7 @@ Status CheckName(const std::string& name) {
 
 bool IsSound(const Grant& grant) {
   const bool is_node = grant.role == Role::kNode;
-  return grant.role >= Role::kNode && grant.role <= Role::kAdmin && grant.node >> 63 == 0 &&
+  return grant.role >= Role::kNode && grant.role <= Role::kKv && grant.node >> 63 == 0 &&
          is_node == (grant.node != 0) && (is_node || grant.storage == journal::Storage::kUnlisted) &&
          (grant.role != Role::kAdmin || !grant.is_read_only) &&
          (grant.role == Role::kClient || grant.realm == replication::Realm()) &&
@@ -387,7 +387,7 @@ Result<ToldGrants> DecodeGrants(ByteView bytes) {
   told.digest = access.digest();
   for (const auto& in : access.grants()) {
     Grant grant;
-    if (in.key().size() != grant.key.size() || in.role() > static_cast<uint32_t>(Role::kAdmin) ||
+    if (in.key().size() != grant.key.size() || in.role() > static_cast<uint32_t>(Role::kKv) ||
         in.stamp() == 0 || in.stamp() > kMaxStamp || in.storage_version() > kMaxStamp ||
         in.machine_version() > kMaxStamp ||
         in.storage() > static_cast<uint32_t>(journal::Storage::kFull)) {

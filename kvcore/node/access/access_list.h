@@ -29,6 +29,7 @@ enum class Role : uint8_t {
   kNode = 1,    // speaks for a node, and may do everything unless it is read-only
   kClient = 2,  // reads and writes, through the protocol of the store
   kAdmin = 3,   // the same, and administrates
+  kKv = 4,      // uses `kvfs-admin kv` on items that are not the filesystem's, and nothing else
 };
 
 struct Grant {
@@ -36,7 +37,7 @@ struct Grant {
   Role role = Role::kClient;
   env::NodeId node = 0;       // of a kNode: which one
   std::string name;           // for people
-  bool is_read_only = false;  // of a kClient or a kNode: changes nothing
+  bool is_read_only = false;  // of all but a kAdmin: changes nothing
   replication::Realm realm;   // of a kClient: what it is limited to
   bool is_removed = false;
   bool is_leaving = false;  // of a removed kNode: the machine is removed, not only its key

@@ -74,6 +74,16 @@ int PrintChange(const AdminFlags& flags, const admin::Key& key, const std::strin
   return kExitOk;
 }
 
+const char* RoleToAdd(const KeyFlags& key) {
+  if (key.node != 0) {
+    return "node";
+  }
+  if (key.is_kv) {
+    return "kv";
+  }
+  return key.is_admin ? "admin" : "client";
+}
+
 // The one key that is meant.
 Result<admin::Key> Choose(const admin::KeysResponse& known, const std::string& named) {
   const admin::Key* found = nullptr;
@@ -187,7 +197,7 @@ Result<int> KeysAddCommand(const AdminFlags& flags, const KeyFlags& key) {
   admin::KeysRequest request;
   request.set_action(admin::KeysRequest::ADD);
   request.mutable_key()->set_public_key(bytes.data(), bytes.size());
-  request.mutable_key()->set_role(key.node != 0 ? "node" : key.is_admin ? "admin" : "client");
+  request.mutable_key()->set_role(RoleToAdd(key));
   request.mutable_key()->set_node_id(key.node);
   request.mutable_key()->set_name(key.name);
   request.mutable_key()->set_read_only(key.is_read_only);

@@ -22,6 +22,7 @@ struct KeyFlags {
   std::string key;    // 64 digits; to remove one also its name, or how it begins
   uint64_t node = 0;  // of which node it is; 0: of a client
   bool is_admin = false;
+  bool is_kv = false;
   bool is_read_only = false;
   std::string name;
   std::string subtree;  // a client's: the directory that it is limited to; empty: to nothing
