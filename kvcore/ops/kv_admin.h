@@ -1,38 +1,58 @@
-// KvAdmin: serves what kvfs-admin asks of single items: a door for debugging. What the filesystem
-// keeps is changed only by force. Borrows the client it is given; thread-safe.
+// KvAdmin: serves `kvfs-admin kv`. The items of users go through the KvStore. Those of the
+// filesystem go through a client like a mount's, which knows intents and derived trees, and are
+// changed only by force.
+//
+// Borrows what it is given. Thread-safe.
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "kvcore/client/cluster_client.h"
 #include "kvcore/ops/admin_service.h"
+#include "kvcore/ops/kv_store.h"
 #include "kvcore/replication/quorum/level.h"
 
 namespace kvfs::ops {
 
 class KvAdmin final : public AdminHandler {
  public:
-  // One that reads and writes at this level. Asked for at each command: a node opens one when it is
-  // first needed.
+  // Returns a client that reads and writes at this level. A node opens one when it is first needed.
   using ClientSource =
       std::function<Task<Result<client::ClusterClient*>>(replication::Level level)>;
 
-  // Numbered partition keys with the tag `pk_tag` belong to the filesystem.
-  KvAdmin(ClientSource client, char pk_tag) : client_(std::move(client)), pk_tag_(pk_tag) {}
+  KvAdmin(node::ClusterNode* node, const replication::Placement* placement, ClientSource client)
+      : node_(node), client_(std::move(client)), store_(node, placement) {}
   void RegisterWith(AdminService* service);
 
   Task<AdminResponse> Handle(AdminRequest request) override;
 
- private:
-  Task<AdminResponse> Get(admin::KvGetRequest request);
-  Task<AdminResponse> Scan(admin::KvScanRequest request);
-  Task<AdminResponse> Write(Bytes pk, client::Write write, bool force, std::string level);
-  // The client for the level of this name.
-  Task<Result<client::ClusterClient*>> At(std::string level);
+  // Returns when nothing runs. No command may come afterwards.
+  Task<void> Close() { return store_.Close(); }
 
+ private:
+  struct WriteRequest {
+    KvChange change;  // without `replaces`
+    std::optional<std::string> context;
+    std::string level;
+    bool force = false;
+  };
+
+  Task<Result<AdminResponse>> Serve(AdminRequest request);
+  Task<Result<AdminResponse>> Get(admin::KvGetRequest request);
+  Task<Result<AdminResponse>> Scan(admin::KvScanRequest request);
+  Task<Result<AdminResponse>> Write(WriteRequest request);
+  Task<Result<versioning::Dot>> WriteAsMount(WriteRequest request, KvQuorum quorum);
+
+  bool NeedsMountClient(ByteView pk) const;
+  // Returns the client for the level of this name, once enough replicas answer.
+  Task<Result<client::ClusterClient*>> MountClient(Bytes pk, std::string level, KvQuorum quorum);
+
+  node::ClusterNode* const node_;
   const ClientSource client_;
-  const char pk_tag_;
+  KvStore store_;
 };
 
 }  // namespace kvfs::ops

@@ -40,7 +40,8 @@ class Levels(unittest.TestCase):
         self.assertEqual([get(level) for level in levels], ["value"] * 3 + ["failed"] * 2)
         done = self.admin("kv", "put", "pk", "ck", "other", "--level", "all")
         self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertIn("nothing was changed: consistency level all cannot be met without node 3", done.stdout)
+        self.assertIn("nothing was changed: reached 2 of 3 replicas, and W=all needs 3 (missing: node 3)",
+                      done.stdout)
         self.assertEqual(get("quorum"), "value")
         self.assertEqual(self.admin("kv", "put", "pk", "ck", "other").returncode, 0)
         self.assertEqual(get("quorum"), "other")

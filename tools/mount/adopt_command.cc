@@ -484,6 +484,7 @@ class Adoption {
 
   Status SeedCache() const {
     constexpr uint64_t kBatchBytes = 64U << 20;
+    constexpr size_t kBatchRequestBytes = 16U << 10;
     ops::AdminRequest request;
     request.mutable_cache()->set_action(admin::CacheRequest::SEED);
     request.mutable_cache()->set_source(folder_);
@@ -501,7 +502,7 @@ class Adoption {
       request.mutable_cache()->add_paths(path);
       done += size;
       const bool is_full =
-          done - sent >= kBatchBytes || request.ByteSizeLong() > ops::kMaxAdminRequestBytes / 4;
+          done - sent >= kBatchBytes || request.ByteSizeLong() > kBatchRequestBytes;
       return is_full ? send() : Status::Ok();
     }));
     return send();
