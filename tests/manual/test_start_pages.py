@@ -9,7 +9,8 @@ A page's `console` blocks are run in order, as root:
 The lines after a command are its output. Spacing is ignored, a line `...` stands for any lines, and
 VARYING lists what differs between runs. A token in the output stands for the real one in later
 commands. The comments `<!-- test: disconnect NAME -->` and `<!-- test: reconnect -->` do to the
-network what the text asks of the reader.
+network what the text asks of the reader, and `<!-- test: quickstart -->` starts and mounts three nodes as
+`packaging/quickstart --nodes 3` does, without installing anything.
 
 Every machine has its own network namespace, host name, mount table, home directory and /var/lib, so default
 directories and commands without a target reach nothing outside the test."""
@@ -41,14 +42,37 @@ TOKEN = r"kvfs1_\S+"
 VARYING = (
     TOKEN,
     r"(?<=-)\d{8}T\d{6}Z-[0-9a-f]+",
-    r"layout \d+",
+    r"layout \d+(?: \([0-9a-f]{16}\))?",
     r"\d+ (?:items|references)",
     r"[\d.]+ MiB \(\d+ %\)",  # depends on the version of Snappy
     r"(?<=\.\d )\d+(?= -$)",  # a node's incarnation, which rises whenever it was too slow to answer
+    r"\[[0-9a-f]{8}:\d+ after \{[^}]*\}\]",  # a vector clock
+    r"(?<=^context: )[0-9a-f-]+",
 )
 # Commands that change nothing. They are repeated until the cluster has caught up with the page.
-POLLED = re.compile(r"(cat|ls|head|kvfs machines|kvfs-admin (members|transfers))\b[^>]*")
+POLLED = re.compile(r"(cat|ls|head|kvfs machines|kvfs-admin (members|transfers|hints))\b[^>]*")
 POLL_SECONDS = 60
+
+# The directories, files and ports are those of packaging/quickstart.
+QUICKSTART = """
+cluster=/var/lib/kvfs-cluster
+mkdir -p kvfs $cluster/node{1,2,3}
+echo tutorial >$cluster/name
+for n in 1 2 3; do
+  setsid kvfsd --node-id $n --members 1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103 \\
+    --cluster tutorial --data $cluster/node$n >$cluster/node$n.log 2>&1 </dev/null &
+  echo $! >$cluster/node$n.pid
+  until grep -qs ' is ready on ' $cluster/node$n.log; do kill -0 $!; sleep 0.1; done
+done
+kvfs mount --peers 127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103 --cluster tutorial kvfs
+kvfs-admin wait-converged
+"""
+QUICKSTART_DOWN = """
+kvfs umount kvfs || true
+for pid in $(cat /var/lib/kvfs-cluster/node*.pid); do
+  if grep -qs /var/lib/kvfs-cluster /proc/$pid/cmdline; then kill -KILL $pid; fi
+done
+"""
 
 
 @dataclasses.dataclass
@@ -166,6 +190,10 @@ class StartPages(unittest.TestCase):
             if step.machine:
                 for name in names if step.machine == "each" else [step.machine]:
                     self.run_step(step, machines[name], real_tokens)
+            elif step.command == "quickstart":
+                self.addCleanup(machines[names[0]].run, QUICKSTART_DOWN)
+                code, output = machines[names[0]].run(QUICKSTART)
+                self.assertEqual(code, 0, output)
             elif step.command == "reconnect":
                 links.heal()
             else:
@@ -196,6 +224,9 @@ class StartPages(unittest.TestCase):
 
     def test_your_folder(self) -> None:
         self.follow("doc/start/your-folder.md", MACHINES[:2])
+
+    def test_key_value_store(self) -> None:
+        self.follow("doc/operations/key-value-store.md", MACHINES[:1])
 
     def test_other_devices(self) -> None:
         self.follow("doc/guides/other-devices.md", MACHINES[:2])
