@@ -457,6 +457,29 @@ TEST_F(InFlight, WhatAMajorityHasAfterAllIsNotThereTwice) {
   ExpectAllAlike("dir");
 }
 
+TEST_F(BranchTest, ClientThatRefusesChangesReadsNothingOlderThanItHasShown) {
+  client::ClusterClientOptions options = SimNodes::ClientOptions();
+  options.refuses_changes = true;
+  ClusterClient* const reader = cluster_.AnotherClient(1, options);
+  ASSERT_TRUE(Submit(near_, Put("dir", "a", "old")).status.ok());
+  RunFor(500);
+  const env::NodeId lagging = LastHomeOf("dir");
+  Cut({lagging});
+  ASSERT_EQ(Get(reader, "dir", "a"), "old");
+  ASSERT_EQ(Get(reader, "dir", "a"), "old") << "a replica that has it all goes on serving";
+
+  Mend();
+  (void)cluster_.world().bus().Partition({lagging});
+  ASSERT_TRUE(Submit(near_, Put("dir", "a", "new")).status.ok());
+  ASSERT_EQ(Get(reader, "dir", "a"), "new");
+  Mend();
+  Cut({lagging});
+  EXPECT_EQ(cluster_.Run(reader->Get(ItemKey("dir", "a"))).status().code(), Code::kUnavailable);
+  Mend();
+  RunFor(5000);
+  EXPECT_EQ(Get(reader, "dir", "a"), "new");
+}
+
 // ---- chunks and numbers ------------------------------------------------------
 
 class BranchChunkTest : public BranchTest {

@@ -49,8 +49,8 @@ void MoveToFront(std::vector<env::NodeId>* nodes, env::NodeId node) {
 
 Status OwnWritesUnreachable() {
   return Status::Unavailable(
-      "no reachable replica has all that this mount wrote to the directory; try again when the "
-      "other nodes are back");
+      "no reachable replica has all that this mount wrote to the directory or read from it; try "
+      "again when the other nodes are back");
 }
 
 Status HolderUnreachable(env::NodeId holder) {
@@ -99,6 +99,7 @@ SessionGuard::SessionGuard(size_t written_pks, int64_t merge_micros, Parts parts
     : merge_micros_(merge_micros),
       parts_(parts),
       written_(written_pks, kReplayBytes),
+      required_(written_pks),
       tasks_(parts_.scheduler) {}
 
 Status SessionGuard::Start(uint32_t cluster) {
@@ -232,7 +233,10 @@ Task<std::optional<env::NodeId>> SessionGuard::FindElsewhere(Bytes pk, Pin pin, 
 
 Task<bool> SessionGuard::CanServe(env::NodeId replica, Bytes pk, std::vector<OpId> writes,
                                   Access access) {
-  if (writes.empty() && !LacksWrites(pk, replication::PkState())) {
+  const replication::PkState required =
+      access == Access::kRead ? required_.Latest(pk) : replication::PkState();
+  if (writes.empty() && !LacksWrites(pk, replication::PkState()) &&
+      required == replication::PkState()) {
     co_return true;
   }
   pb::ReadRequest request = OutcomesRequest(pk, writes);
@@ -243,7 +247,7 @@ Task<bool> SessionGuard::CanServe(env::NodeId replica, Bytes pk, std::vector<OpI
     co_return (access != Access::kRead || replication::IsStrongRefusal(view.status())) &&
         writes.empty();
   }
-  if (!HasAll(*view, writes.size())) {
+  if (!HasAll(*view, writes.size()) || replication::FromProto(view->state()) < required) {
     co_return false;
   }
   const bool has_caught_up = co_await CatchUp(replica, pk, replication::FromProto(view->state()));

@@ -5,6 +5,7 @@
 // - Without a majority, a replica is read only if it has the client's writes to the trunk. The
 //   client replays the latest ones at a replica that lacks them. Merged writes also count while
 //   the replica has them only in its branch.
+// - Nor is one read that lacks the changes of others that RequireState has named.
 //
 // A request that no reachable replica can serve under these rules is kUnavailable. Keys that were
 // never used without a majority cost no message.
@@ -19,6 +20,7 @@
 #include "kvcore/client/session/branched_pks.h"
 #include "kvcore/client/session/op_tracker.h"
 #include "kvcore/client/session/own_writes.h"
+#include "kvcore/client/session/seen_states.h"
 #include "kvcore/env/stop_flag.h"
 #include "kvcore/env/task_set.h"
 #include "kvcore/replication/coordinator/coordinator.h"
@@ -69,6 +71,10 @@ class SessionGuard {
   Task<void> Close();
 
   void WroteToTrunk(OwnWrites::Decided write) { written_.Add(std::move(write)); }
+  // Keeps later reads from replicas whose trunk is behind `state`. No replay can make up for that.
+  void RequireState(const Bytes& pk, const replication::PkState& state) {
+    required_.Saw(pk, state);
+  }
   // `holder` has acknowledged `write` in its branch; without a write, it has shown its branch.
   void UsedBranch(const Bytes& pk, env::NodeId holder, replication::OpId write = {});
   // Whether a trunk in `state` lacks a write of this client.
@@ -102,6 +108,7 @@ class SessionGuard {
   const int64_t merge_micros_;
   const Parts parts_;
   OwnWrites written_;
+  SeenStates required_;
   std::atomic<bool> is_releasing_{false};
   std::atomic<int64_t> merge_progress_{INT64_MIN};
   env::StopFlag closing_;

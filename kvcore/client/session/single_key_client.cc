@@ -63,8 +63,15 @@ Task<Result<pb::ReadReply>> SingleKeyClient::Read(pb::ReadRequest request, env::
           co_await Query(std::move(*retry), deadline, Level::kQuorum, SessionGuard::Access::kRead);
     }
   }
-  if (reply.ok() && !reply->degraded()) {
-    seen_.Saw(pk, replication::FromProto(reply->state()));
+  if (!reply.ok()) {
+    co_return reply;
+  }
+  const replication::PkState shown = replication::FromProto(reply->state());
+  if (shown > seen_.Latest(pk)) {
+    NoteForeignState(pk, shown);
+  }
+  if (!reply->degraded()) {
+    seen_.Saw(pk, shown);
   }
   co_return reply;
 }
@@ -170,7 +177,11 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
       co_await guard_.Sync();
     }
   } else if (result.status.ok()) {
-    seen_.Saw(pk, result.states[0]);
+    const replication::PkState after = result.states[0];
+    if (after.seq > seen_.Latest(pk).seq + 1) {  // a read of `after` will show the gap, too
+      NoteForeignState(pk, {after.epoch, after.seq - 1});
+    }
+    seen_.Saw(pk, after);
   } else if (result.status.code() == Code::kConflict) {
     MarkStale(pk);
   }
@@ -182,6 +193,13 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
     guard_.WroteToTrunk({std::move(txn), op, result.versions[0], result.states[0], result.time});
   }
   co_return result;
+}
+
+void SingleKeyClient::NoteForeignState(const Bytes& pk, const replication::PkState& state) {
+  // A client that writes without a majority has chosen to go on with what its side has.
+  if (options_.refuses_changes) {
+    guard_.RequireState(pk, state);
+  }
 }
 
 void SingleKeyClient::UpdateCache(const Txn& txn, const ItemCache::Ticket& ticket,

@@ -114,6 +114,8 @@ class SingleKeyClient {
   Task<Result<replication::pb::ReadReply>> Query(replication::pb::ReadRequest request,
                                                  env::Deadline deadline, replication::Level level,
                                                  SessionGuard::Access access);
+  // Records that the user may have seen `state`, which this client's own writes did not lead to.
+  void NoteForeignState(const Bytes& pk, const replication::PkState& state);
   // Brings the cache up to date with `txn`, or empties it of the key.
   void UpdateCache(const Txn& txn, const ItemCache::Ticket& ticket,
                    const CommitResult& result) const;
