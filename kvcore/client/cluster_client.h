@@ -121,7 +121,7 @@ class ClusterClient final : public Client,
     return tree_.AskHistory(node, std::move(request));
   }
   TreeClient* tree() { return &tree_; }
-  // While it is enabled, transactions wait for their majority. A WaitingClient adds the other calls.
+  // While it is enabled, transactions wait for their majority. WaitingClient adds the other calls.
   OutageWait* outage_wait() { return &outage_wait_; }
   Task<CommitResult> Submit(Commit commit) override;
   Task<Result<std::optional<Item>>> Get(ItemKey key) override;

@@ -151,9 +151,9 @@ Task<CommitResult> SingleKeyClient::SubmitAs(
                                          fallback);
   }
 
-  CommitResult result = co_await parts_.coordinator->SubmitBorrowed(
-      &txn, op, /*first_attempt=*/true, sync, deadline, parts_.ops->Watermark(), fallback,
-      follow_up);
+  CommitResult result =
+      co_await parts_.coordinator->SubmitBorrowed(&txn, op, /*first_attempt=*/true, sync, deadline,
+                                                  parts_.ops->Watermark(), fallback, follow_up);
   if (!fallback.gives_up && parts_.outage->Covers(result.status)) {
     // Under the same operation id, so that a transaction whose reply was lost happens once.
     while (parts_.outage->Covers(result.status)) {
