@@ -164,6 +164,11 @@ class ClusterNode {
   const RequestMeters& requests() const { return router_.meters(); }
   const ClientGate& clients() const { return router_.gate(); }
   TraceBook* traces() { return router_.traces(); }
+  // For changing their limits; once it is started.
+  BandwidthLimit* bandwidth() { return paced_.get(); }
+  ClientGate* client_gate() { return router_.mutable_gate(); }
+  Mover* mover() { return mover_.get(); }
+  AbsenceKeeper* absences() { return absences_.get(); }
   env::NodeId self() const { return options_.self; }
   char pk_tag() const { return options_.pk_tag; }
   // The layouts in force.

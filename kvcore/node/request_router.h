@@ -78,6 +78,7 @@ class RequestRouter {
   int tree_transactions() const { return tree_transactions_; }
   const RequestMeters& meters() const { return meters_; }
   const ClientGate& gate() const { return gate_; }
+  ClientGate* mutable_gate() { return &gate_; }
   TraceBook* traces() { return &traces_; }
 
  private:

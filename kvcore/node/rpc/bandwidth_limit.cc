@@ -38,14 +38,15 @@ int64_t SizeOf(const Result<Bytes>& reply) {
 }  // namespace
 
 int64_t BandwidthLimit::Reserve(Direction direction, int64_t bytes) {
-  if (rate_ == 0) {
+  const uint64_t rate = rate_;
+  if (rate == 0) {
     return 0;
   }
   const int64_t now = env_.clock->MonotonicMicros();
   const std::lock_guard lock(mutex_);
   int64_t& free_at = free_at_micros_[direction];
   const int64_t wait = std::max<int64_t>(free_at - now, 0);
-  free_at = now + wait + bytes * 1'000'000 / static_cast<int64_t>(rate_);
+  free_at = now + wait + bytes * 1'000'000 / static_cast<int64_t>(rate);
   return wait;
 }
 

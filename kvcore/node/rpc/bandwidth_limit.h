@@ -9,6 +9,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -33,6 +34,9 @@ class BandwidthLimit final : public replication::Peers {
                            int64_t timeout_micros) override;
   void GiveUp(env::NodeId to) override { peers_->GiveUp(to); }
 
+  // Transfers that are waiting already keep their turn.
+  void SetRate(uint64_t bytes_per_second) { rate_ = bytes_per_second; }
+
   // Whether the replies to another node's requests of this method have to go through Serve.
   bool Limits(Method method) const;
   Task<Result<Bytes>> Serve(env::NodeId from, Method method,
@@ -49,7 +53,7 @@ class BandwidthLimit final : public replication::Peers {
   bool ShouldRepeat(env::NodeId to, const Status& status, int64_t began_micros);
   Task<bool> Wait(int64_t micros) const;
 
-  const uint64_t rate_;
+  std::atomic<uint64_t> rate_;
   replication::Peers* const peers_;
   const env::Env env_;
   const env::StopFlag* const stop_;

@@ -29,11 +29,12 @@ bool ClientGate::Fits(const Client& client, uint64_t bytes) const {
 }
 
 int64_t ClientGate::Charge(Client* client, uint64_t bytes, int64_t now) const {
-  if (limits_.bytes_per_second == 0) {
+  const uint64_t rate = bytes_per_second_;
+  if (rate == 0) {
     return 0;
   }
   const double seconds = static_cast<double>(std::max(bytes, kLeastBytes)) /
-                         static_cast<double>(limits_.bytes_per_second);
+                         static_cast<double>(rate);
   const int64_t pause = client->paid_micros - now - kBurstMicros;
   client->paid_micros =
       std::max(client->paid_micros, now) + static_cast<int64_t>(seconds * kMicrosPerSecond);

@@ -42,6 +42,8 @@ class ClientGate {
   // Everybody who waits is refused, and who comes.
   void Close();
 
+  void set_bytes_per_second(uint64_t bytes) { bytes_per_second_ = bytes; }
+
   // Requests that had to wait, or were refused.
   uint64_t held_back() const { return held_back_; }
 
@@ -64,6 +66,7 @@ class ClientGate {
   void ForgetIdle(int64_t now);
 
   const ClientLimits limits_;
+  std::atomic<uint64_t> bytes_per_second_{limits_.bytes_per_second};
   env::Clock* const clock_;
   env::Scheduler* const scheduler_;
   env::StopFlag closed_;

@@ -1,5 +1,6 @@
 #include "kvcore/node/topology/absence_keeper.h"
 
+#include "kvcore/node/topology/maintenance_marks.h"
 #include "kvcore/proto/storage.pb.h"
 
 namespace kvfs::node {
@@ -7,6 +8,7 @@ namespace {
 
 constexpr env::JobKind kAbsenceJob{"dead-nodes", "rebuild the copies of a dead node"};
 constexpr int64_t kAbsenceLookMicros = 2'000'000;
+constexpr int64_t kMarksAgeMicros = 30'000'000;
 
 // One proposer is enough, and it must store content to know the size of a partition.
 env::NodeId ProposerOf(const ring::Layout& layout, const AbsenceFacts& facts) {
@@ -33,19 +35,42 @@ AbsenceFacts AbsenceKeeper::Observe(const ring::Layout& layout, const membership
     }
   }
   const int64_t now = parts_.clock->MonotonicMicros();
+  const int64_t dead_micros = dead_micros_;
   std::map<env::NodeId, int64_t> dead_since;
   for (const ring::Member& member : layout.members()) {
     const membership::State state = view.StateOf(member.node);
     if (state == membership::State::kDead || state == membership::State::kLeft) {
       const int64_t since = dead_since_.try_emplace(member.node, now).first->second;
       dead_since[member.node] = since;
-      if (parts_.dead_micros != 0 && now - since >= parts_.dead_micros) {
+      const bool is_spared = now < marked_until_micros_ && marked_.contains(member.node);
+      if (dead_micros != 0 && now - since >= dead_micros && !is_spared) {
         facts.long_dead.insert(member.node);
       }
     }
   }
   dead_since_ = std::move(dead_since);
   return facts;
+}
+
+Task<Status> AbsenceKeeper::SpareMarked(const ring::Layout* layout, AbsenceFacts* facts) {
+  // This node's own marks are not enough: it may have been down when one was set or cleared.
+  std::set<env::NodeId> members;
+  for (const ring::Member& member : layout->members()) {
+    if (facts->alive.contains(member.node)) {
+      members.insert(member.node);
+    }
+  }
+  const admin::MaintenanceMarks none;
+  const MarkExchange exchange = co_await ExchangeMarks(parts_.peers, members, none);
+  if (2 * (members.size() - exchange.unreachable) <= layout->members().size()) {
+    co_return Status::Unavailable("too few members say which nodes are marked for maintenance");
+  }
+  marked_ = MarkedNodes(exchange.marks);
+  marked_until_micros_ = parts_.clock->MonotonicMicros() + kMarksAgeMicros;
+  for (const env::NodeId node : marked_) {
+    facts->long_dead.erase(node);
+  }
+  co_return Status::Ok();
 }
 
 Task<Status> AbsenceKeeper::CheckRoom(const ring::Layout* layout, const ring::Plan* plan,
@@ -82,11 +107,16 @@ Task<env::PassResult> AbsenceKeeper::Look() {
   }
   const auto layouts = parts_.placement->view();
   const ring::Layout& layout = layouts->newest();
-  const AbsenceFacts facts = Observe(layout, *view);
+  AbsenceFacts facts = Observe(layout, *view);
   if (layouts->next() != nullptr || ProposerOf(layout, facts) != parts_.self) {
     co_return env::PassEnd::kNoWork;
   }
   std::optional<ring::Plan> plan = PlanAbsences(layout, facts);
+  if (plan.has_value() && !facts.long_dead.empty()) {
+    const Status spared = co_await SpareMarked(&layout, &facts);
+    KVFS_CO_RETURN_IF_ERROR(spared);
+    plan = PlanAbsences(layout, facts);
+  }
   if (!plan.has_value()) {
     co_return env::PassEnd::kNoWork;
   }

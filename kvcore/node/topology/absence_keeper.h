@@ -4,8 +4,10 @@
 // Owned by the node; borrows its parts. Thread-safe.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
+#include <set>
 
 #include "kvcore/membership/view.h"
 #include "kvcore/node/topology/absence_plan.h"
@@ -30,6 +32,8 @@ class AbsenceKeeper {
   };
   explicit AbsenceKeeper(Parts parts) : parts_(std::move(parts)) {}
 
+  void set_dead_micros(int64_t micros) { dead_micros_ = micros; }
+
   void Start() { job_.Start(); }
   // Returns when nothing runs.
   Task<void> Close() { return job_.Stop(); }
@@ -38,11 +42,18 @@ class AbsenceKeeper {
   env::BackgroundJob::Spec JobSpec();
   Task<env::PassResult> Look();
   AbsenceFacts Observe(const ring::Layout& layout, const membership::View& view);
+  // Takes the nodes that are marked for maintenance out of `facts->long_dead`.
+  Task<Status> SpareMarked(const ring::Layout* layout, AbsenceFacts* facts);
   Task<Status> CheckRoom(const ring::Layout* layout, const ring::Plan* plan,
                          const AbsenceFacts* facts);
 
   const Parts parts_;
+  std::atomic<int64_t> dead_micros_{parts_.dead_micros};
   std::map<env::NodeId, int64_t> dead_since_;  // by this process's clock; only the job uses it
+  // The marks as last collected, so that the members are not asked in each pass. Only the job uses
+  // them, and never to allow a rebuild.
+  std::set<env::NodeId> marked_;
+  int64_t marked_until_micros_ = 0;
   env::BackgroundJob job_{parts_.scheduler, parts_.jobs, JobSpec()};
 };
 

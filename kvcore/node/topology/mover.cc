@@ -385,7 +385,7 @@ Task<void> Mover::Pace(uint64_t bytes) {
     std::lock_guard lock(mutex_);
     free_at_micros_ =
         std::max(free_at_micros_, now) +
-        static_cast<int64_t>(bytes * 1'000'000 / std::max<uint64_t>(options_.bytes_per_second, 1));
+        static_cast<int64_t>(bytes * 1'000'000 / std::max<uint64_t>(bytes_per_second_, 1));
     wait = free_at_micros_ - now;
   }
   constexpr int64_t kWorthWaiting = 2'000;

@@ -8,6 +8,7 @@
 // Owned by the node; what it is built from is borrowed. Thread-safe.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -63,6 +64,8 @@ class Mover {
   };
   Mover(const MoverOptions& options, Parts parts) : options_(options), parts_(std::move(parts)) {}
 
+  void set_bytes_per_second(uint64_t bytes) { bytes_per_second_ = bytes; }
+
   void Start() { job_.Start(); }
   replication::pb::TransfersReply Progress() const;
   // Returns when nothing runs.
@@ -98,6 +101,7 @@ class Mover {
   uint64_t Count(const Bytes& pk);
 
   const MoverOptions options_;
+  std::atomic<uint64_t> bytes_per_second_{options_.bytes_per_second};
   const Parts parts_;
   mutable std::mutex mutex_;  // guards the rest but job_
   uint64_t version_ = 0;      // of the layouts that the rest is about
