@@ -11,8 +11,8 @@ namespace {
 using node::Grant;
 using node::Role;
 
-constexpr std::array<std::pair<Role, const char*>, 3> kRoles = {
-    {{Role::kNode, "node"}, {Role::kClient, "client"}, {Role::kAdmin, "admin"}}};
+constexpr std::array<std::pair<Role, const char*>, 4> kRoles = {
+    {{Role::kNode, "node"}, {Role::kClient, "client"}, {Role::kAdmin, "admin"}, {Role::kKv, "kv"}}};
 
 Result<Grant> GrantOf(const admin::Key& key) {
   Grant grant;

@@ -41,6 +41,8 @@ Patience PatienceAtItsNode(const AdminRequest& request) {
     case AdminCommand::kHints:
     case AdminCommand::kTransfers:
     case AdminCommand::kMetrics:
+    case AdminCommand::kOkToStop:
+    case AdminCommand::kClients:
       return kForQuestion;
     case AdminCommand::kRepair:
       return request.repair().only_progress() ? kForQuestion : kForWholeStore;

@@ -73,6 +73,7 @@ Task<AdminResponse> AdminService::Dispatch(AdminRequest request) {
     AdminResponse metrics;
     MetricList list(metrics.mutable_metrics());
     for (MetricSource* source : metric_sources_) {
+      co_await source->RefreshMetrics();
       source->AddMetrics(&list);
     }
     co_return metrics;

@@ -24,7 +24,7 @@ using AdminResponse = admin::AdminResponse;
 using AdminCommand = admin::AdminRequest::CommandCase;
 
 // Bound on a request and on an answer, in bytes; whoever reads frames checks it before reading on.
-inline constexpr size_t kMaxAdminRequestBytes = 64u << 10;
+inline constexpr size_t kMaxAdminRequestBytes = 2u << 20;  // `kv put` sends up to 1 MiB
 inline constexpr size_t kMaxAdminResponseBytes = 16u << 20;
 
 class AdminHandler {
@@ -45,6 +45,8 @@ class StatusContributor {
 class MetricSource {
  public:
   virtual ~MetricSource() = default;
+  // Awaited before each AddMetrics(), for a source that has to ask other nodes.
+  virtual Task<void> RefreshMetrics() { co_return; }
   virtual void AddMetrics(MetricList* list) = 0;
 };
 

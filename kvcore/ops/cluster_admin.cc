@@ -7,13 +7,17 @@
 #include "kvcore/model/keys.h"
 #include "kvcore/model/messages.h"
 #include "kvcore/node/dropped_nodes.h"
+#include "kvcore/node/topology/maintenance_marks.h"
 #include "kvcore/ops/admin_call.h"
 #include "kvcore/ops/cluster_picture.h"
+#include "kvcore/ops/cluster_survey.h"
 #include "kvcore/ops/compare_homes.h"
 #include "kvcore/ops/copy_count.h"
 #include "kvcore/ops/journal_status.h"
 #include "kvcore/ops/node_metrics.h"
 #include "kvcore/ops/removals.h"
+#include "kvcore/ops/site_probe.h"
+#include "kvcore/ops/stop_check.h"
 #include "kvcore/ops/store_admin.h"
 
 namespace kvfs::ops {
@@ -25,6 +29,7 @@ using replication::Method;
 constexpr int64_t kReportMicros = 2'000'000;
 constexpr int64_t kSumsMicros = 30'000'000;  // what was written before there were sums is read
 constexpr int64_t kItemMicros = 8'000'000;   // kvfs-admin asks again after ten seconds
+constexpr int64_t kSurveyAgeMicros = 5'000'000;  // the metrics reuse a survey for this long
 
 auto StateOrder(const admin::HomeOfKey& home) {
   return std::make_tuple(home.epoch_number(), home.epoch_node(), home.seq());
@@ -89,7 +94,7 @@ ClusterAdmin::ClusterAdmin(node::ClusterNode* node)
     : node_(node),
       started_micros_(node->env().clock->MonotonicMicros()),
       placement_(node->placement(), [node] { return node->view(); }),
-      kv_([this](client::Level level) { return OpenClient(level); }, node->pk_tag()),
+      kv_(node, &placement_, [this](client::Level level) { return OpenClient(level); }),
       jobs_(node->jobs()),
       opening_(node->env().scheduler) {}
 
@@ -99,13 +104,14 @@ void ClusterAdmin::RegisterWith(AdminService* service) {
         AdminCommand::kReport, AdminCommand::kEngineStats, AdminCommand::kRelay,
         AdminCommand::kCompareHomes, AdminCommand::kHints, AdminCommand::kVerify,
         AdminCommand::kCheck, AdminCommand::kTrace, AdminCommand::kRepair, AdminCommand::kCompact,
-        AdminCommand::kJournal}) {
+        AdminCommand::kJournal, AdminCommand::kOkToStop, AdminCommand::kSiteProbe}) {
     service->Register(command, this);
   }
   service->RegisterStatus(this);
   service->RegisterMetrics(this);
   kv_.RegisterWith(service);
   jobs_.RegisterWith(service);
+  maintenance_.RegisterWith(service);
 }
 
 Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
@@ -114,7 +120,7 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
     case AdminCommand::kMembers: {
       std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *node_->view());
       if (request.members().wants_reports()) {
-        co_await AddReports(&lines);
+        co_await AddReports(node_, &lines);
       }
       for (auto& line : lines) {
         *response.mutable_members()->add_nodes() = std::move(line);
@@ -131,8 +137,17 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
       }
       report->set_content_check(co_await ContentCheckOf(node_));
       *response.mutable_report()->mutable_node() = std::move(*report);
+      if (auto marks = node::LoadMarks(node_->store()); marks.ok()) {
+        *response.mutable_report()->mutable_marks() = std::move(*marks);
+      }
       break;
     }
+    case AdminCommand::kOkToStop:
+      response = co_await CheckOkToStop(request.ok_to_stop().choice());
+      break;
+    case AdminCommand::kSiteProbe:
+      *response.mutable_site_probe() = co_await ProbeSites(node_);
+      break;
     case AdminCommand::kEngineStats:
       FillEngineStats(node_->db()->GetStats(), response.mutable_engine_stats()->mutable_stats());
       break;
@@ -143,6 +158,9 @@ Task<AdminResponse> ClusterAdmin::Handle(AdminRequest request) {
       *response.mutable_compare_homes() = co_await CompareHomes(
           node_->placement(), node_->peers(), node_->layouts()->newest().spec().partition_bits,
           node_->view(), kSumsMicros);
+      if (request.compare_homes().ignores_new_writes() && !node_->journal()->is_enabled()) {
+        co_await KeepLastingDifferences(node_, response.mutable_compare_homes());
+      }
       response.mutable_compare_homes()->set_to_settle(co_await CountToSettle());
       break;
     case AdminCommand::kHints: {
@@ -254,58 +272,37 @@ Result<admin::NodeStatus> ClusterAdmin::Report() {
     report.set_seconds_left(*refill.seconds_left);
   }
   report.set_suspect_partitions(static_cast<uint32_t>(suspects.size()));
+  report.mutable_recovering_in()->Add(suspects.begin(), suspects.end());
+  std::ranges::sort(*report.mutable_recovering_in());
   report.set_layout_number(node_->layouts()->newest().id().number);
   report.set_layout_hash(node_->layouts()->newest().id().hash);
   *report.mutable_stuck_jobs() = replication::EncodeJobs(node_->jobs()->ListStuck());
   return report;
 }
 
-// Twice: the first request to a node that was started anew finds that out, and no more.
-Task<Result<Bytes>> ClusterAdmin::AskForReport(env::NodeId node) {
-  AdminRequest request;
-  request.mutable_report();
-  Bytes body = request.SerializeAsString();
-  auto answer = co_await node_->peers()->Call(node, Method::kAdmin, body, kReportMicros / 2);
-  if (!answer.ok()) {
-    auto again =
-        co_await node_->peers()->Call(node, Method::kAdmin, std::move(body), kReportMicros / 2);
-    co_return again;
+Task<AdminResponse> ClusterAdmin::CheckOkToStop(admin::NodeChoice choice) {
+  if (node_->journal()->is_enabled()) {
+    co_return ErrorResponse(Status::InvalidArgument(
+        "this cluster has local-first mounts, which work without other machines; `kvfs status` "
+        "shows what each machine has yet to receive"));
   }
-  co_return answer;
-}
-
-Task<void> ClusterAdmin::AddReports(std::vector<admin::NodeStatus>* lines) {
-  const auto view = node_->view();
-  // All at once. Those that are believed to be away are not asked: they would be waited for.
-  std::vector<admin::NodeStatus*> asked;
-  std::vector<Task<Result<Bytes>>> answers;
-  for (admin::NodeStatus& line : *lines) {
-    if (view->IsAlive(line.node_id())) {
-      asked.push_back(&line);
-      answers.push_back(AskForReport(line.node_id()));
-    }
+  const auto layouts = node_->layouts();
+  std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *node_->view());
+  const Result<std::vector<env::NodeId>> stopping = ChooseNodes(choice, lines);
+  if (!stopping.ok()) {
+    co_return ErrorResponse(stopping.status());
   }
-  for (size_t i = 0; i < asked.size(); ++i) {
-    Task<Result<Bytes>>& one = answers[i];
-    const auto answer = co_await one;
-    AdminResponse response;
-    if (answer.ok() && response.ParseFromString(*answer) && response.has_report()) {
-      AddReport(response.report().node(), asked[i]);
-    }
-  }
+  co_await Survey(node_, layouts, SurveyScope::kCluster, &lines);
+  AdminResponse response;
+  *response.mutable_ok_to_stop() = CheckStop(*layouts, lines, *stopping);
+  co_return response;
 }
 
 Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
+  const auto layouts = node_->layouts();
   std::vector<admin::NodeStatus> lines = DescribeNamedNodes(node_, *node_->view());
-  co_await AddReports(&lines);
-  admin::CompareHomesResponse comparison;
-  if (std::ranges::any_of(lines, &admin::NodeStatus::may_lack_chunks)) {
-    comparison = co_await CompareHomes(node_->placement(), node_->peers(),
-                                       node_->layouts()->newest().spec().partition_bits,
-                                       node_->view(), kReportMicros);
-    CountIncomplete(comparison, &lines);
-  }
-  *status->mutable_cluster() = Summarise(node_->layouts()->newest(), lines);
+  co_await Survey(node_, layouts, SurveyScope::kCluster, &lines);
+  *status->mutable_cluster() = Summarise(layouts->newest(), lines);
   status->mutable_cluster()->set_node_id(node_->self());
   AddRemovalNotes(node_, status->mutable_cluster());
   status->set_jobs_node(node_->self());
@@ -313,8 +310,8 @@ Task<Status> ClusterAdmin::Contribute(admin::StatusResponse* status) {
     *status->mutable_journal() = DescribeJournal(node_);
     AdviseForAbsentMachines(status->mutable_cluster(), node_->journal()->mode() == journal::Mode::kLocal);
   } else {
-    const auto layouts = node_->layouts();
-    *status->mutable_cluster()->mutable_copies() = CountCopies(*layouts, lines, comparison);
+    *status->mutable_cluster()->mutable_copies() = CountCopies(*layouts, lines);
+    WarnOfHints(status->mutable_cluster());
     WarnOfDeparted(*layouts, lines, status->mutable_cluster());
   }
   for (admin::NodeStatus& line : lines) {
@@ -370,12 +367,32 @@ Task<AdminResponse> ClusterAdmin::ExplainKey(Bytes pk) {
   co_return response;
 }
 
+Task<void> ClusterAdmin::RefreshMetrics() {
+  const auto guard = co_await surveying_.Lock();
+  const auto view = node_->view();
+  std::vector<admin::NodeStatus> lines;
+  // With a journal, absent machines are normal, and a scrape must cause no traffic.
+  if (view != nullptr && !node_->journal()->is_enabled()) {
+    if (surveyed_micros_.has_value() && surveyed_view_ == view->version() &&
+        node_->env().clock->MonotonicMicros() < *surveyed_micros_ + kSurveyAgeMicros) {
+      co_return;
+    }
+    lines = DescribeNamedNodes(node_, *view);
+    co_await Survey(node_, node_->layouts(), SurveyScope::kThisNode, &lines);
+    surveyed_micros_ = node_->env().clock->MonotonicMicros();
+    surveyed_view_ = view->version();
+  }
+  const std::lock_guard lock(surveyed_mutex_);
+  surveyed_ = std::move(lines);
+}
+
 void ClusterAdmin::AddMetrics(MetricList* list) {
   admin::EngineStats engine;
   FillEngineStats(node_->db()->GetStats(), &engine);
   AddEngineMetrics(engine, list);
   AddSpaceMetrics(node_->db()->GetSpace(), list);
-  AddNodeMetrics(node_, list);
+  const std::lock_guard lock(surveyed_mutex_);
+  AddNodeMetrics(node_, surveyed_, list);
 }
 
 Task<AdminResponse> ClusterAdmin::Relay(admin::RelayRequest request) {
@@ -451,6 +468,7 @@ Task<Result<client::ClusterClient*>> ClusterAdmin::OpenClient(client::Level leve
 }
 
 Task<void> ClusterAdmin::Close() {
+  co_await kv_.Close();
   for (const auto& [level, client] : clients_) {
     if (client != nullptr) {
       co_await client->Close();

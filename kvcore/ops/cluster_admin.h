@@ -7,6 +7,8 @@
 
 #include <map>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,6 +19,7 @@
 #include "kvcore/ops/admin_service.h"
 #include "kvcore/ops/job_status.h"
 #include "kvcore/ops/kv_admin.h"
+#include "kvcore/ops/maintenance_admin.h"
 
 namespace kvfs::ops {
 
@@ -30,6 +33,7 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
 
   Task<AdminResponse> Handle(AdminRequest request) override;
   Task<Status> Contribute(admin::StatusResponse* status) override;
+  Task<void> RefreshMetrics() override;
   void AddMetrics(MetricList* list) override;
 
   // No command may come afterwards. Returns when nothing runs.
@@ -41,8 +45,7 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
 
  private:
   Result<admin::NodeStatus> Report();
-  Task<Result<Bytes>> AskForReport(env::NodeId node);
-  Task<void> AddReports(std::vector<admin::NodeStatus>* lines);
+  Task<AdminResponse> CheckOkToStop(admin::NodeChoice choice);
   Task<AdminResponse> ExplainKey(Bytes pk);
   Task<AdminResponse> Relay(admin::RelayRequest request);
   AdminResponse Trace(const admin::TraceRequest& request);
@@ -55,6 +58,12 @@ class ClusterAdmin final : public AdminHandler, public StatusContributor, public
   const node::RoutedPlacement placement_;
   KvAdmin kv_;
   JobStatus jobs_;
+  MaintenanceAdmin maintenance_{node_};
+  env::AsyncMutex surveying_{node_->env().scheduler};  // guards the two below
+  std::optional<int64_t> surveyed_micros_;
+  uint64_t surveyed_view_ = 0;  // the version of the gossip's view then
+  std::mutex surveyed_mutex_;   // guards the one below
+  std::vector<admin::NodeStatus> surveyed_;  // for the metrics
   env::AsyncMutex opening_;  // guards the one below
   std::map<client::Level, std::unique_ptr<client::ClusterClient>> clients_;
 };

@@ -46,6 +46,14 @@ class ClusterAdminTest : public ::testing::Test {
     request.mutable_kv_put()->set_force(force);
     return Ask(request);
   }
+  // Unlike `kv put`, this goes on without a majority.
+  Status PutAsMount() {
+    KVFS_ASSIGN_OR_RETURN(client::ClusterClient* const mount,
+                          cluster_.Run(admins_[0]->OpenClient(client::Level::kQuorum)));
+    client::Commit commit;
+    commit.txns.push_back(node::test::Put("pk", "ck", "value"));
+    return cluster_.Run(mount->Submit(std::move(commit))).status;
+  }
   Convergence QueryConvergence() {
     AdminRequest request;
     request.mutable_hints();
@@ -205,7 +213,7 @@ TEST_F(ClusterAdminTest, WhatIsLostOnTheWayToAnotherNodeIsNotWaitedFor) {
 }
 
 TEST_F(ClusterAdminTest, MetricsAndHints) {
-  ASSERT_TRUE(StatusOf(Put("pk")).ok());
+  ASSERT_TRUE(PutAsMount().ok());
   AdminRequest request;
   request.mutable_metrics();
   const AdminResponse metrics = Ask(request);
@@ -265,12 +273,12 @@ TEST_F(ClusterAdminTest, ScrubFailsIfEveryReplicaOfAChunkIsDamaged) {
 }
 
 TEST_F(ClusterAdminTest, ConvergesOnlyAfterTheNetworkPartitionHeals) {
-  ASSERT_TRUE(StatusOf(Put("pk")).ok());
+  ASSERT_TRUE(PutAsMount().ok());
   cluster_.world().RunFor(5 * kSecond);
   EXPECT_TRUE(QueryConvergence().IsQuiescent());
 
   cluster_.world().bus().Partition({1});
-  ASSERT_TRUE(StatusOf(Put("pk")).ok());
+  ASSERT_TRUE(PutAsMount().ok());
   cluster_.world().RunFor(20 * kSecond);
   const Convergence split = QueryConvergence();
   EXPECT_FALSE(split.KeysMatch());
@@ -323,11 +331,11 @@ TEST_F(ClusterAdminTest, ExplainShowsWhoIsBehind) {
 }
 
 TEST_F(ClusterAdminTest, WhatIsWrittenWithoutAMajorityIsTold) {
-  ASSERT_TRUE(StatusOf(Put("pk")).ok());
+  ASSERT_TRUE(PutAsMount().ok());
   AdminRequest request;
   request.mutable_status();
   cluster_.world().bus().Partition({1});
-  ASSERT_TRUE(StatusOf(Put("pk")).ok());
+  ASSERT_TRUE(PutAsMount().ok());
   cluster_.world().RunFor(20 * kSecond);
   AdminResponse response = Ask(request);
   EXPECT_EQ(response.status().nodes(0).unmerged_keys(), 1u);

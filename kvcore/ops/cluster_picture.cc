@@ -69,7 +69,7 @@ class Warnings {
     warning->set_message(message);
     warning->set_advice(advice);
     warning->set_is_note(kind == "few-nodes" || kind == "few-zones" || kind == "joining" ||
-                         kind == "changing-layout");
+                         kind == "changing-layout" || kind == "maintenance");
   }
 
  private:
@@ -94,6 +94,12 @@ void WarnOfNode(const NodeStatus& line, const ring::Layout& placed, Warnings* wa
                   "Add it with `kvfs-admin join " + std::to_string(line.node_id()) +
                       "`, or stop it if you have removed it.");
   }
+  if (line.in_maintenance()) {
+    warnings->Add("maintenance",
+                  Name(line) + " is marked for maintenance, so its copies are never rebuilt.",
+                  "When the work is done, run `kvfs-admin maintenance off " +
+                      std::to_string(line.node_id()) + "`.");
+  }
   if (line.state() != "up") {
     const std::string what = line.state() == "suspect" ? " is unreachable and may be down."
                              : line.state() == "left"  ? " has been stopped."
@@ -104,7 +110,7 @@ void WarnOfNode(const NodeStatus& line, const ring::Layout& placed, Warnings* wa
   }
   if (!line.answers()) {
     warnings->Add("silent", Name(line) + " is up but does not answer requests.",
-                  "Check its log and its load.");
+                  "Check the network to it, its log and its load.");
     return;
   }
   if (line.layout_number() != layout.number) {
@@ -140,7 +146,14 @@ void WarnOfNode(const NodeStatus& line, const ring::Layout& placed, Warnings* wa
                       Plural(line.partitions(), "partition") +
                       (line.has_seconds_left() ? "; " + TimeLeftText(line.seconds_left()) : "") +
                       ".",
-                  "Keep the other replicas up, and replace no other disk until this is over.");
+                  "Keep the other replicas up, and replace no other disk until this is over. "
+                  "`kvfs-admin repair` fetches them now.");
+  }
+  if (line.lagging_partitions() > 0 && line.suspect_partitions() == 0) {
+    warnings->Add("lagging",
+                  Name(line) + " has missed changes in " +
+                      Plural(line.lagging_partitions(), "partition") + ".",
+                  "Wait for it to catch up, or run `kvfs-admin repair`.");
   }
   if (line.content_check() == admin::CONTENT_CHECK_PENDING) {
     warnings->Add("checking-content",
@@ -254,6 +267,7 @@ void AddReport(const NodeStatus& report, NodeStatus* line) {
   line->set_read_only(report.read_only());
   line->set_read_only_reason(report.read_only_reason());
   line->set_suspect_partitions(report.suspect_partitions());
+  *line->mutable_recovering_in() = report.recovering_in();
   line->set_layout_number(report.layout_number());
   line->set_layout_hash(report.layout_hash());
   *line->mutable_stuck_jobs() = report.stuck_jobs();
@@ -268,6 +282,30 @@ void AddReport(const NodeStatus& report, NodeStatus* line) {
   }
 }
 
+bool Votes(const NodeStatus& line, uint32_t partition) {
+  return line.state() == "up" && line.answers() && !line.read_only() &&
+         !std::ranges::binary_search(line.recovering_in(), partition);
+}
+
+std::set<std::pair<std::string, std::string>> FindSitesApart(const std::vector<NodeStatus>& lines) {
+  std::set<std::pair<std::string, std::string>> pairs;
+  for (const NodeStatus& line : lines) {
+    for (const std::string& other : line.unreachable_datacentres()) {
+      pairs.emplace(std::min(line.datacentre(), other), std::max(line.datacentre(), other));
+    }
+  }
+  return pairs;
+}
+
+admin::Warning SitesApartWarning(const std::string& one, const std::string& other) {
+  admin::Warning warning;
+  warning.set_kind("sites-apart");
+  warning.set_message("Nodes of the datacentres " + one + " and " + other +
+                      " cannot reach each other.");
+  warning.set_advice("Check the network between these datacentres.");
+  return warning;
+}
+
 admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<NodeStatus>& lines) {
   admin::ClusterStatus status;
   status.set_layout_number(layout.id().number);
@@ -275,7 +313,9 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
   status.set_partitions(layout.partition_count());
   status.set_replicas(static_cast<uint32_t>(layout.replica_count()));
   std::set<env::NodeId> away;
+  std::map<env::NodeId, const NodeStatus*> by_node;
   for (const NodeStatus& line : lines) {
+    by_node[line.node_id()] = &line;
     if (line.state() != "up" || !line.answers()) {
       away.insert(line.node_id());
     }
@@ -287,7 +327,10 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
     const auto homes = layout.PreferenceList(partition);
     const auto gone = static_cast<size_t>(std::count_if(
         homes.begin(), homes.end(), [&](env::NodeId node) { return away.count(node) > 0; }));
-    without_majority += homes.size() - gone <= homes.size() / 2 ? 1 : 0;
+    const auto votes = std::ranges::count_if(homes, [&](env::NodeId node) {
+      return by_node.contains(node) && Votes(*by_node.at(node), partition);
+    });
+    without_majority += 2 * votes <= std::ssize(homes) ? 1 : 0;
     not_whole += gone > 0 ? 1 : 0;
     out_of_reach += gone == homes.size() ? 1 : 0;
   }
@@ -298,7 +341,7 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
     warnings.Add("no-majority",
                  "No quorum for " + std::to_string(without_majority) + " of " +
                      Plural(layout.partition_count(), "partition") +
-                     ": too many replicas are unreachable.",
+                     ": too many replicas are unreachable, recovering or read-only.",
                  "Bring back the nodes listed below. "
                  "If they are lost for good, run `kvfs-admin recover`.");
   }
@@ -308,6 +351,9 @@ admin::ClusterStatus Summarise(const ring::Layout& layout, const std::vector<Nod
                      Plural(layout.partition_count(), "partition") +
                      " is reachable, so their directories and content cannot be used here.",
                  "Bring back the nodes listed below; `kvfs-admin ring` shows which hold what.");
+  }
+  for (const auto& [one, other] : FindSitesApart(lines)) {
+    *status.add_warnings() = SitesApartWarning(one, other);
   }
   for (const NodeStatus& line : lines) {
     WarnOfNode(line, layout, &warnings);

@@ -95,6 +95,14 @@ TEST_F(ClusterPicture, OneAwayIsNamedAndTwoHaveNoMajority) {
   EXPECT_EQ(Kinds(status), (std::vector<std::string>{"no-majority", "node-down", "node-down"}));
 }
 
+TEST_F(ClusterPicture, RecoveringReplicaIsNoPartOfAQuorum) {
+  view_.Put(3).state = State::kDead;
+  auto lines = Lines();
+  lines[1].add_recovering_in(2);
+  lines[1].add_recovering_in(5);
+  EXPECT_EQ(Summarise(layout(), lines).without_majority(), 2u);
+}
+
 TEST_F(ClusterPicture, WhoIsThereButSilentCountsAsAway) {
   auto lines = Lines();
   lines[0].set_answers(false);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <set>
 
+#include "kvcore/base/plural.h"
+
 namespace kvfs::ops {
 namespace {
 
@@ -47,18 +49,41 @@ std::set<env::NodeId> FindAnswering(const std::vector<admin::NodeStatus>& lines)
 
 }  // namespace
 
-void CountIncomplete(const admin::CompareHomesResponse& comparison,
-                     std::vector<admin::NodeStatus>* lines) {
+void AddLag(const admin::CompareHomesResponse& comparison, const ReplicaLag& keys,
+            const ReplicaLag& chunks, std::vector<admin::NodeStatus>* lines) {
+  std::map<env::NodeId, std::set<uint32_t>> lacking_in;
+  std::map<env::NodeId, uint64_t> missing;
+  std::map<env::NodeId, uint32_t> lagging;
   for (const auto& [partition, node] : FindIncomplete(comparison, *lines)) {
-    const auto line = std::ranges::find(*lines, node, &admin::NodeStatus::node_id);
-    line->set_incomplete_partitions(line->incomplete_partitions() + 1);
+    lacking_in[node].insert(partition);
+  }
+  for (const auto& [replica, count] : chunks.missing_chunks) {
+    lacking_in[replica.second].insert(replica.first);
+    missing[replica.second] += count;
+  }
+  for (const auto& [partition, node] : keys.behind) {
+    ++lagging[node];
+  }
+  for (admin::NodeStatus& line : *lines) {
+    const env::NodeId node = line.node_id();
+    line.mutable_lacking_in()->Add(lacking_in[node].begin(), lacking_in[node].end());
+    line.set_incomplete_partitions(static_cast<uint32_t>(lacking_in[node].size()));
+    line.set_missing_chunks(std::max(line.missing_chunks(), missing[node]));
+    line.set_lagging_partitions(lagging[node]);
+    if (keys.silent.contains(node) || chunks.silent.contains(node)) {
+      line.set_answers(false);  // its copies are not known to exist
+    }
   }
 }
 
 admin::Copies CountCopies(const ring::RingView& layouts,
-                          const std::vector<admin::NodeStatus>& lines,
-                          const admin::CompareHomesResponse& comparison) {
-  const std::set<Replica> incomplete = FindIncomplete(comparison, lines);
+                          const std::vector<admin::NodeStatus>& lines) {
+  std::set<Replica> incomplete;
+  for (const admin::NodeStatus& line : lines) {
+    for (const uint32_t partition : line.lacking_in()) {
+      incomplete.emplace(partition, line.node_id());
+    }
+  }
   const std::set<env::NodeId> answering = FindAnswering(lines);
   const ring::Layout& layout = layouts.current();
   admin::Copies copies;
@@ -77,6 +102,7 @@ admin::Copies CountCopies(const ring::RingView& layouts,
     copies.set_partitions_lacking(copies.partitions_lacking() + (count < copies.wanted() ? 1 : 0));
   }
   for (const admin::NodeStatus& line : lines) {
+    copies.set_pending_hints(copies.pending_hints() + line.pending_hints());
     if (line.has_seconds_left()) {
       copies.set_seconds_left(std::max(copies.seconds_left(), line.seconds_left()));
     }
@@ -87,6 +113,18 @@ admin::Copies CountCopies(const ring::RingView& layouts,
     }
   }
   return copies;
+}
+
+void WarnOfHints(admin::ClusterStatus* status) {
+  const uint64_t hints = status->copies().pending_hints();
+  if (hints == 0) {
+    return;
+  }
+  admin::Warning* const warning = status->add_warnings();
+  warning->set_kind("pending-hints");
+  warning->set_message(Plural(hints, "hinted chunk has", "hinted chunks have") +
+                       " yet to reach all replicas.");
+  warning->set_advice("Bring all replicas up, and wait; `kvfs-admin hints` shows the progress.");
 }
 
 void WarnOfDeparted(const ring::RingView& layouts, const std::vector<admin::NodeStatus>& lines,

@@ -1,5 +1,6 @@
 #include "kvcore/ops/node_metrics.h"
 
+#include "kvcore/ops/cluster_picture.h"
 #include "kvcore/ops/journal_status.h"
 
 #include <array>
@@ -81,25 +82,40 @@ void AddMembers(const membership::View& view, MetricList* list) {
 }
 
 // `refilling` is this node if it lacks content, and else 0.
-void AddReplicas(const ring::Layout& layout, const membership::View& view, env::NodeId refilling,
+void AddReplicas(const ring::Layout& layout, const membership::View& view,
+                 const std::vector<admin::NodeStatus>& surveyed, env::NodeId refilling,
                  MetricList* list) {
-  const auto is_down = [&view](env::NodeId node) { return !view.IsAlive(node); };
+  std::map<env::NodeId, const admin::NodeStatus*> lines;
+  for (const admin::NodeStatus& line : surveyed) {
+    lines[line.node_id()] = &line;
+  }
+  const auto is_down = [&](env::NodeId node) {
+    return !view.IsAlive(node) || (lines.contains(node) && !lines.at(node)->answers());
+  };
   double incomplete = 0;
   double without_quorum = 0;
   for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
+    const auto is_incomplete = [&](env::NodeId node) {
+      return is_down(node) || (lines.contains(node) &&
+                               std::ranges::binary_search(lines.at(node)->lacking_in(), partition));
+    };
+    const auto votes = [&](env::NodeId node) {
+      return !is_down(node) && (!lines.contains(node) || Votes(*lines.at(node), partition));
+    };
     const std::vector<env::NodeId> replicas = layout.PreferenceList(partition);
-    const size_t down = std::ranges::count_if(replicas, is_down);
-    incomplete += down > 0 || layout.KeepsChunks(refilling, partition) ? 1 : 0;
-    without_quorum += 2 * down >= replicas.size() ? 1 : 0;
+    const bool lacks_replica =
+        std::ranges::any_of(replicas, is_incomplete) || layout.KeepsChunks(refilling, partition);
+    incomplete += lacks_replica ? 1 : 0;
+    without_quorum += 2 * std::ranges::count_if(replicas, votes) <= std::ssize(replicas) ? 1 : 0;
   }
-  list->Gauge("kvfs_layout_nodes_down", "Members of the layout that are down or stopped.",
+  list->Gauge("kvfs_layout_nodes_down", "Members of the layout that this node cannot reach.",
               static_cast<double>(
                   std::ranges::count_if(layout.members(), is_down, &ring::Member::node) +
                   std::ranges::count_if(layout.spec().absentees, is_down, &ring::Member::node)));
   list->Gauge("kvfs_underreplicated_partitions",
-              "Partitions with a replica on such a node, or on this one while it is refilled.",
+              "Partitions with a replica that is on such a node, or lacks chunks.",
               incomplete);
-  list->Gauge("kvfs_partitions_without_quorum", "Partitions without a majority of live replicas.",
+  list->Gauge("kvfs_partitions_without_quorum", "Partitions where no majority can vote.",
               without_quorum);
 }
 
@@ -147,18 +163,26 @@ antientropy::RefillMeter::Estimate EstimateRefill(node::ClusterNode* node) {
   return refill;
 }
 
-void AddNodeMetrics(node::ClusterNode* node, MetricList* list) {
+void AddNodeMetrics(node::ClusterNode* node, const std::vector<admin::NodeStatus>& surveyed,
+                    MetricList* list) {
   const antientropy::RefillMeter::Estimate refill = EstimateRefill(node);
+  const auto found = std::ranges::find(surveyed, node->self(), &admin::NodeStatus::node_id);
+  const admin::NodeStatus own = found == surveyed.end() ? admin::NodeStatus() : *found;
   list->Gauge("kvfs_missing_chunks", "Estimated chunks that this node has yet to get back.",
-              static_cast<double>(refill.missing_chunks));
+              static_cast<double>(std::max(refill.missing_chunks, own.missing_chunks())));
+  list->Gauge("kvfs_lagging_partitions", "Partitions in which this node has missed changes.",
+              own.lagging_partitions());
+  list->Gauge("kvfs_unreachable_datacentres",
+              "Datacentres that are up, but that this node cannot reach.",
+              own.unreachable_datacentres_size());
   list->Gauge("kvfs_fetch_seconds_left",
               "Estimated time until it has these, and its part of a layout change.",
               static_cast<double>(refill.seconds_left.value_or(0)));
   AddRequests(node->requests(), list);
   if (const auto view = node->view(); view != nullptr) {
     AddMembers(*view, list);
-    AddReplicas(node->layouts()->current(), *view, refill.missing_chunks > 0 ? node->self() : 0,
-                list);
+    AddReplicas(node->layouts()->current(), *view, surveyed,
+                refill.missing_chunks > 0 ? node->self() : 0, list);
   }
   if (const auto hints = DescribeHints(node); hints.ok()) {
     list->Gauge("kvfs_hinted_chunks", "Chunks awaiting hinted handoff.",

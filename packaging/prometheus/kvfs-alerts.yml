@@ -13,7 +13,25 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions lack a replica. Start or replace the missing nodes."
+          summary: "{{ $value }} partitions lack a complete replica. See kvfs-admin status."
+      - alert: KvfsSitesApart
+        expr: kvfs_unreachable_datacentres > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $value }} datacentres that are up."
+      - alert: KvfsNodeBehind
+        expr: kvfs_missing_chunks > 0 or kvfs_lagging_partitions > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks data. Run kvfs-admin ok-to-stop before a restart."
+      - alert: KvfsHintsPending
+        expr: kvfs_hinted_chunks > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} holds chunks that other replicas have yet to get."
       - alert: KvfsNoQuorum
         expr: kvfs_partitions_without_quorum > 0
         for: 2m

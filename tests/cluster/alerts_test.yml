@@ -6,6 +6,9 @@ tests:
       - {series: kvfs_layout_nodes_down, values: 0x10 1x50}
       - {series: kvfs_underreplicated_partitions, values: 0x10 256x50}
       - {series: kvfs_partitions_without_quorum, values: 0x10 3x50}
+      - {series: kvfs_unreachable_datacentres, values: 0x10 1x50}
+      - {series: kvfs_missing_chunks, values: 0x10 9x50}
+      - {series: kvfs_hinted_chunks, values: 0x10 9x50}
       - {series: kvfs_unmerged_keys, values: 0x10 5x50}
       - {series: kvfs_journal_behind_seconds, values: 2x10 4000x50}
       - {series: kvfs_antientropy_calm_age_seconds, values: 60x10 900x50}
@@ -21,4 +24,4 @@ tests:
       - {expr: ALERTS, eval_time: 10m, exp_samples: []}
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 50m
-        exp_samples: [{labels: "{}", value: 13}]
+        exp_samples: [{labels: "{}", value: 16}]
