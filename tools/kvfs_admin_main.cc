@@ -3,6 +3,7 @@
 #include <optional>
 #include <string>
 
+#include "tools/admin/commands/cluster/clients_command.h"
 #include "tools/admin/commands/cluster/cluster_commands.h"
 #include "tools/admin/commands/cluster/config_commands.h"
 #include "tools/admin/commands/cluster/convergence_commands.h"
@@ -10,7 +11,9 @@
 #include "tools/admin/commands/cluster/explain_command.h"
 #include "tools/admin/commands/cluster/hints_command.h"
 #include "tools/admin/commands/cluster/keys_commands.h"
+#include "tools/admin/commands/cluster/leaver_keys.h"
 #include "tools/admin/commands/cluster/remove_command.h"
+#include "tools/admin/commands/cluster/stop_commands.h"
 #include "tools/admin/commands/common/command_help.h"
 #include "tools/admin/commands/files/conflicts_command.h"
 #include "tools/admin/commands/files/merge_command.h"
@@ -34,6 +37,7 @@
 #include "tools/common/cli/self_description.h"
 #include "tools/common/cli/terminal.h"
 #include "tools/common/cli/version.h"
+#include "tools/kv_options.h"
 #include "tools/remove_options.h"
 #include "tools/resolve_options.h"
 
@@ -117,6 +121,7 @@ class Commands {
       return Run([this] { return PlanCommand(flags_, plan_); });
     });
     AddChanges(app);
+    AddStopping(app);
     AddKv(app);
     AddConflicts(app);
     AddCare(app);
@@ -159,6 +164,10 @@ class Commands {
           ->type_name("PATH")
           ->excludes(node)
           ->excludes("--admin");
+      sub->add_flag("--kv", key_.is_kv, "Allow only `kvfs-admin kv`, and no item of the filesystem")
+          ->excludes(node)
+          ->excludes("--admin")
+          ->excludes("--subtree");
       sub->add_option("--name", key_.name, "Label for the key, such as its owner's name")
           ->type_name("NAME");
       return Run([this] { return KeysAddCommand(flags_, key_); });
@@ -208,6 +217,42 @@ class Commands {
     add("empty", "Delete files from the trash permanently", &TrashEmptyCommand);
   }
 
+  Result<int> Leave() const {
+    KVFS_ASSIGN_OR_RETURN(const int code, LeaveClusterCommand(flags_, plan_, wait_));
+    if (code == kExitOk && !keeps_key_) {
+      KVFS_RETURN_IF_ERROR(RevokeKeysOfLeavers(flags_, plan_.remove, wait_));
+    }
+    return code;
+  }
+
+  void AddNodeChoice(CLI::App* sub) {
+    sub->add_option("NODES", choice_.nodes, "Ids of the nodes");
+    sub->add_option("--datacentre", choice_.datacentres, "All nodes of this datacentre")
+        ->allow_extra_args(false)
+        ->type_name("NAME");
+  }
+
+  void AddStopping(CLI::App* app) {
+    Add(app, "ok-to-stop", "Check that nodes can be stopped; exit with 2 if not",
+        [this](CLI::App* sub) {
+          AddNodeChoice(sub);
+          sub->add_option("--timeout", seconds_, "Time to wait for a yes (default: 0)")
+              ->type_name("SECONDS");
+          return Run([this] { return OkToStopCommand(flags_, choice_, seconds_.value_or(0)); });
+        });
+    CLI::App* maintenance =
+        AddGroup(app, &flags_, "maintenance", "Keep stopped nodes from being rebuilt");
+    Add(maintenance, "on", "Mark nodes, so that their copies are not rebuilt",
+        [this](CLI::App* sub) {
+          AddNodeChoice(sub);
+          return Run([this] { return MaintenanceCommand(flags_, choice_, /*is_set=*/true); });
+        });
+    Add(maintenance, "off", "Remove the marks of nodes", [this](CLI::App* sub) {
+      AddNodeChoice(sub);
+      return Run([this] { return MaintenanceCommand(flags_, choice_, /*is_set=*/false); });
+    });
+  }
+
   // What changes the members that keep data.
   void AddChanges(CLI::App* app) {
     const auto apply = [this](CLI::App* sub) {
@@ -227,7 +272,8 @@ class Commands {
     Add(app, "leave", "Move all data off nodes and remove them", [this, apply](CLI::App* sub) {
       sub->add_option("NODES", plan_.remove, "Ids of the nodes to remove")->required();
       apply(sub);
-      return Run([this] { return LeaveClusterCommand(flags_, plan_, wait_); });
+      sub->add_flag("--keep-key", keeps_key_, "Do not revoke the keys of the nodes");
+      return Run([this] { return Leave(); });
     });
     Add(app, "remove", "Remove a lost machine and revoke its key", [this](CLI::App* sub) -> Run {
       AddRemoveOptions(sub, &remove_);
@@ -256,45 +302,22 @@ class Commands {
         [this](CLI::App*) -> Run { return [this] { return TransfersCommand(flags_); }; });
   }
 
-  void AddLevel(CLI::App* sub) {
-    sub->add_option(
-           "--level", kv_.level,
-           "Consistency level: one, local-quorum, quorum, each-quorum or all (default: quorum)")
-        ->type_name("LEVEL");
-  }
-
   void AddKv(CLI::App* app) {
-    CLI::App* kv = AddGroup(app, &flags_, "kv", "Debug individual items");
-    const auto add_keys = [this](CLI::App* sub) {
-      sub->add_option("PK", kv_.pk, "Partition key: text, 0xHEX or dir:INODE")->required();
-      sub->add_option("CK", kv_.ck, "Clustering key: text or 0xHEX")->required();
-      AddLevel(sub);
-    };
-    const auto add_force = [this](CLI::App* sub) {
-      sub->add_flag("--force", kv_.force,
-                    "Allow changing the filesystem's own items; this can destroy files");
-    };
-    Add(kv, "get", "Print an item", [this, add_keys](CLI::App* sub) {
-      add_keys(sub);
+    CLI::App* kv = AddGroup(app, &flags_, "kv", "Use the cluster as a key-value store");
+    Add(kv, "get", "Print an item, or its siblings", [this](CLI::App* sub) {
+      AddKvGetOptions(sub, &kv_);
       return Run([this] { return KvGetCommand(flags_, kv_); });
     });
-    Add(kv, "put", "Write an item", [this, add_keys, add_force](CLI::App* sub) {
-      add_keys(sub);
-      sub->add_option("VALUE", kv_.value, "Value to write")->required();
-      add_force(sub);
+    Add(kv, "put", "Write an item", [this](CLI::App* sub) {
+      AddKvPutOptions(sub, &kv_);
       return Run([this] { return KvPutCommand(flags_, kv_); });
     });
-    Add(kv, "delete", "Delete an item", [this, add_keys, add_force](CLI::App* sub) {
-      add_keys(sub);
-      add_force(sub);
+    Add(kv, "delete", "Delete an item", [this](CLI::App* sub) {
+      AddKvDeleteOptions(sub, &kv_);
       return Run([this] { return KvDeleteCommand(flags_, kv_); });
     });
     Add(kv, "scan", "Print the items of a partition key in order", [this](CLI::App* sub) {
-      sub->add_option("PK", kv_.pk, "Partition key: text, 0xHEX or dir:INODE")->required();
-      sub->add_option("--begin", kv_.begin, "Start at this clustering key")->type_name("CK");
-      sub->add_option("--end", kv_.end, "Stop before this clustering key")->type_name("CK");
-      sub->add_option("--limit", kv_.limit, "Maximum number of items, up to 10000 (default: 100)");
-      AddLevel(sub);
+      AddKvScanOptions(sub, &kv_);
       return Run([this] { return KvScanCommand(flags_, kv_); });
     });
   }
@@ -373,6 +396,10 @@ class Commands {
               ->type_name("SECONDS");
           return Run([this] { return WaitConvergedCommand(flags_, path_, seconds_.value_or(60)); });
         });
+    Add(app, "clients", "List the clients of a cluster and their locks", [this](CLI::App* sub) {
+      sub->add_flag("--skip-locks", skips_locks_, "Do not read every directory to find the locks");
+      return Run([this] { return ClientsCommand(flags_, skips_locks_); });
+    });
     Add(app, "repair", "Compare all replicas now and repair differences",
         [this](CLI::App*) -> Run { return [this] { return RepairCommand(flags_); }; });
     care_.AddScrub(AdderFor(app));
@@ -466,6 +493,9 @@ class Commands {
   RemoveFlags remove_;
   QuotaFlags quota_;
   TopFlags top_;
+  NodeChoiceFlags choice_;
+  bool keeps_key_ = false;
+  bool skips_locks_ = false;
   bool strict_ = false;
   bool svg_ = false;
   BenchFlags bench_;

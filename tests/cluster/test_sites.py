@@ -1,8 +1,12 @@
 """Clusters with keys whose machines reach only some of the others: a witness, and a proxy."""
 
 import errno
+import fcntl
 import json
 import os
+import re
+import subprocess
+import time
 import unittest
 from pathlib import Path
 
@@ -33,6 +37,14 @@ class KeyedCluster(unittest.TestCase):
     def admin(self, *words, check=True):
         return run([*self.network.on(1), binary("kvfs-admin"), *words, "--json", *self.keys(1),
                     "--cluster", self.cluster.name, "--peer", f"1={self.cluster.addresses[1]}"], check=check)
+
+    def plain(self, *words):
+        """Returns what a command prints for people."""
+        return run([*self.network.on(1), binary("kvfs-admin"), *words, *self.keys(1), "--cluster",
+                    self.cluster.name, "--peer", f"1={self.cluster.addresses[1]}"], check=False).stdout
+
+    def metric(self, name):
+        return float(re.search(rf"^{name}(?:{{.*}})? (\S+)", self.plain("metrics"), re.M)[1])
 
     def chunks(self):
         return {node["node_id"]: node["chunks"] for node in json.loads(self.admin("scrub").stdout)["nodes"]}
@@ -74,6 +86,17 @@ class Witness(KeyedCluster):
             self.assertEqual((there / f"{name}-lock").read_bytes(), meanwhile)
         chunks = self.chunks()
         self.assertEqual(chunks, {**dict.fromkeys(self.SITES, chunks[1]), 5: 0})
+
+    def test_sites_that_reach_only_the_witness_are_reported(self):
+        self.start(5, 5, {**self.SITES, 5: "/datacentre=third/role=witness"})
+        self.admin("ok-to-stop", "--datacentre", "west", "--timeout", "60")
+        self.assertEqual(self.admin("ok-to-stop", "3", "4", "5", check=False).returncode, 2)
+        self.assertRegex(self.plain("status"), r"DATACENTRE(?s:.*) west ")
+        self.network.cut([1, 2], [3, 4])
+        self.network.cut([3, 4], [1, 2])
+        wait_for("the warning", lambda: "sites-apart" in self.admin("status", check=False).stdout, 60)
+        wait_for("the metric", lambda: self.metric("kvfs_unreachable_datacentres") == 1, 60)
+        self.assertEqual(self.metric("kvfs_layout_nodes_down"), 2)
 
     def test_slow_link_does_not_leave_a_chunk_in_one_site(self):
         self.start(5, 6, {**self.SITES, 5: "/datacentre=third/role=witness"})
@@ -127,6 +150,75 @@ class Witness(KeyedCluster):
             self.cluster.kill(node)
         save(top / "after", 1 << 20)
         self.assertEqual((top / "before").read_bytes(), content)
+
+
+class Operating(KeyedCluster):
+    def test_status_passes_only_when_a_returned_node_has_its_chunks(self):
+        self.start(3, 3)
+        top = self.mount(1, 1)
+        self.admin("config", "set", "bwlimit", "1M")
+        self.network.partition([3], [1, 2])
+        for number in range(40):
+            save(top / str(number), 128_000)
+        self.assertEqual(self.admin("ok-to-stop", "2", check=False).returncode, 2)
+        self.network.heal()
+        wait_for("status to pass", lambda: self.admin("status", check=False).returncode == 0, 180)
+        chunks = self.chunks()
+        self.assertEqual(chunks[3], chunks[1])
+        self.admin("ok-to-stop", "2")
+
+    def test_verify_passes_while_a_program_writes(self):
+        self.start(3, 3)
+        writer = subprocess.Popen(["sh", "-c", "while :; do echo x > $0; done", self.mount(1, 1) / "file"])
+        self.addCleanup(writer.wait)
+        self.addCleanup(writer.kill)
+        for _ in range(20):
+            self.admin("verify")
+
+    def test_marked_node_is_rebuilt_only_after_the_mark_is_removed(self):
+        self.start(4, 4)
+        self.assertEqual(json.loads(self.admin("maintenance", "on", "4").stdout), {"in_maintenance": [4]})
+        self.admin("config", "set", "rebuild-after", "1")
+        self.cluster.stop(4)
+        time.sleep(8)
+        self.assertEqual(json.loads(self.admin("transfers").stdout)["layout_number"], 1)
+        self.assertIn("marked for maintenance", self.admin("status", check=False).stdout)
+        self.admin("maintenance", "off", "4")
+        wait_for("the rebuild", lambda: json.loads(self.admin("transfers").stdout)["layout_number"] > 1, 90)
+
+    def test_limits_change_without_a_restart(self):
+        self.start(3, 3)
+        for name, value, shown in (("max-hints", "7", "7"), ("move-rate", "2M", "2.0 MiB"),
+                                   ("bwlimit", "unlimited", "unlimited")):
+            self.admin("config", "set", name, value)
+            self.assertEqual(self.admin("config", "set", name, "x", check=False).returncode, 1)
+            self.assertEqual(json.loads(self.admin("config", "get", name).stdout), {name: shown})
+        self.assertEqual(self.admin("config", "set", "max-hints", "0", check=False).returncode, 1)
+
+    def test_leave_revokes_the_key(self):
+        self.start(4, 4)
+
+        def has_key():
+            keys = json.loads(self.admin("keys", "list").stdout)["keys"]
+            return any(key.get("node_id") == 4 for key in keys)
+
+        self.admin("leave", "4", "--wait", "--keep-key")
+        self.assertTrue(has_key())
+        self.admin("leave", "4", "--wait")
+        self.assertFalse(has_key())
+
+    def test_clients_are_listed_with_their_locks(self):
+        self.start(3, 3)
+        one, two = self.mount(1, 1), self.mount(2, 2)
+        (one / "dir").mkdir()
+        save(one / "dir/file", 1)
+        with open(one / "dir/file", "r+b") as held, open(two / "dir/file", "r+b") as other:
+            fcntl.flock(held, fcntl.LOCK_EX)
+            with self.assertRaises(BlockingIOError):
+                fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            listed = json.loads(self.admin("clients").stdout)
+        self.assertGreaterEqual(len(listed["clients"]), 2)
+        self.assertIn(("/dir/file", "flock"), [(lock["path"], lock["kind"]) for lock in listed["locks"]])
 
 
 class Proxy(KeyedCluster):

@@ -21,6 +21,7 @@
 #include "kvcore/node/node.h"
 #include "kvcore/node/own_cluster.h"
 #include "kvcore/ops/access_admin.h"
+#include "kvcore/ops/client_roster.h"
 #include "kvcore/ops/cluster_admin.h"
 #include "kvcore/ops/invitation_admin.h"
 #include "kvcore/ops/layout_admin.h"
@@ -41,6 +42,7 @@
 #include "tools/kvfsd/cluster_log.h"
 #include "tools/kvfsd/content_audit.h"
 #include "tools/kvfsd/damaged_store.h"
+#include "tools/kvfsd/live_limits.h"
 #include "tools/kvfsd/machine_watch.h"
 #include "tools/kvfsd/node_options.h"
 #include "tools/kvfsd/path_keeper.h"
@@ -98,6 +100,9 @@ class NodeServiceImpl final : public NodeService {
         slow_log_(options.slow_log == nullptr ? &own_slow_log_ : options.slow_log),
         process_admin_("kvfsd", ShownOptions(options)) {
     process_admin_.AddSetting(slow_log_->Setting());
+    for (ProcessAdmin::Setting& setting : limits_.Settings()) {
+      process_admin_.AddSetting(std::move(setting));
+    }
   }
 
   ~NodeServiceImpl() override {
@@ -206,20 +211,22 @@ class NodeServiceImpl final : public NodeService {
     node.on_rollback = LogRollback;
     node.on_request = [this](const node::ServedRequest& served) {
       LogIfSlow(served, self_, slow_log_);
+      // Each run of kvfs-admin is a client too, and would fill the list.
+      if (node::IsClient(served.from) && served.method != replication::Method::kAdmin &&
+          served.method != replication::Method::kMembers) {
+        clients_.NoteRequest(served.from);
+      }
     };
     node.layouts_are_told = plan.layouts_are_told;
     node.takes_part = plan.takes_part;
     node.layouts = std::make_shared<const ring::RingView>(std::move(plan.layouts));
     node.chunks.max_hints = options_.max_hints;
-    node.mover.bytes_per_second = options_.move_bytes_per_second;
+    node.mover.bytes_per_second = MoveRateOf(options_);
     node.background_bytes_per_second = options_.bandwidth_limit;
     if (options_.cache_bytes != 0) {
       node.journal.cache_bytes = options_.cache_bytes;
       node.journal.max_backlog_bytes =
           std::min(node.journal.max_backlog_bytes, options_.cache_bytes);
-    }
-    if (options_.bandwidth_limit != 0) {  // the mover also paces metadata
-      node.mover.bytes_per_second = std::min(node.mover.bytes_per_second, options_.bandwidth_limit);
     }
     node.rebuild_after_micros = int64_t{options_.rebuild_after_seconds} * 1'000'000;
     node.scrubber.interval_seconds = options_.scrub_interval_seconds;
@@ -277,6 +284,7 @@ class NodeServiceImpl final : public NodeService {
     admin_.RegisterMetrics(&*bus_metrics_);
     node_->SetAdmin([this](Bytes request) { return admin_.Serve(std::move(request)); });
     KVFS_RETURN_IF_ERROR(BlockingWait(node_->Start(guard_.get())));
+    limits_.SetNode(node_.get());
     if (const Status read = BlockingWait(invitation_admin_->Start()); !read.ok()) {
       spdlog::warn("this node's earlier tokens do not work: {}", read.message());
     }
@@ -360,6 +368,7 @@ class NodeServiceImpl final : public NodeService {
     access_admin_->RegisterWith(service);
     invitation_admin_->RegisterWith(service);
     service->Register(ops::AdminCommand::kTreeDigest, &*tree_digest_);
+    service->Register(ops::AdminCommand::kClients, &clients_);
   }
 
   Status Look() override {
@@ -552,6 +561,8 @@ class NodeServiceImpl final : public NodeService {
   env::posix::PosixEnv env_;
   SlowLog own_slow_log_;
   SlowLog* const slow_log_;
+  LiveLimits limits_{options_};
+  ops::ClientRoster clients_{env_.env().clock};
   BusAddressBook addresses_;
   std::optional<PathKeeper> paths_;
   std::unique_ptr<node::ClusterGuard> guard_;  // between node_ and bus_; outlives both

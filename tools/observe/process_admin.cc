@@ -4,6 +4,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <filesystem>
 #include <fstream>
@@ -122,6 +123,9 @@ Task<ops::AdminResponse> ProcessAdmin::Handle(ops::AdminRequest request) {
     option->set_can_be_set(true);
   }
   for (const auto& [name, value] : options_) {
+    if (std::ranges::contains(settings_, name, &Setting::name)) {
+      continue;  // that is only its value at the start
+    }
     admin::ConfigOption* const option = response.mutable_config()->add_options();
     option->set_name(name);
     option->set_value(value);

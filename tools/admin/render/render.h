@@ -22,8 +22,6 @@ nlohmann::json ToJson(const admin::ConflictsResponse& conflicts);
 
 nlohmann::json ToJson(const admin::MembersResponse& members);
 nlohmann::json ToJson(const admin::ExplainKeyResponse& explain);
-nlohmann::json ToJson(const admin::KvItem& item);
-nlohmann::json ToJson(const admin::KvScanResponse& page);
 // Of a part of the others.
 nlohmann::json NodeJson(const admin::NodeStatus& node);
 nlohmann::json ClusterJson(const admin::ClusterStatus& cluster);
@@ -35,8 +33,6 @@ std::string ToText(const admin::ExplainResponse& explain);
 std::string ToText(const admin::CheckResponse& check);
 std::string ToText(const admin::MembersResponse& members);
 std::string ToText(const admin::ExplainKeyResponse& explain);
-std::string ToText(const admin::KvItem& item);
-std::string ToText(const admin::KvScanResponse& page);
 std::string ClusterText(const admin::StatusResponse& status);
 std::string ToText(const admin::ConflictsResponse& conflicts);
 

@@ -20,7 +20,6 @@ using nlohmann::json;
 
 constexpr size_t kLineColumns = 80;
 constexpr size_t kShownName = 12;
-constexpr size_t kShownValue = 60;
 
 std::string Hash(uint64_t hash) {
   char text[20];
@@ -30,21 +29,6 @@ std::string Hash(uint64_t hash) {
 
 std::string Short(const std::string& name, size_t most) {
   return name.empty() ? "-" : name.size() <= most ? name : name.substr(0, most - 1) + "~";
-}
-
-// For people: cut, and nothing that a terminal would act on.
-std::string ValueText(const std::string& value) {
-  if (value.empty()) {
-    return "(empty)";
-  }
-  const bool printable =
-      std::all_of(value.begin(), value.end(), [](char c) { return c >= ' ' && c < 0x7f; });
-  const std::string shown = Short(printable ? value : "0x" + ToHex(value), kShownValue);
-  return shown + (value.size() > kShownValue ? " (" + Count(value.size()) + " bytes)" : "");
-}
-
-std::string DotText(const admin::KvSibling& sibling) {
-  return "[" + Hash(sibling.epoch()) + ", " + Count(sibling.counter()) + "]";
 }
 
 // Explains the ST column: always the three common codes, and any other that occurs in `nodes`.
@@ -108,6 +92,9 @@ std::string CopiesText(const admin::ClusterStatus& cluster) {
   }
   if (copies.partitions_lacking() == 0 && copies.is_unconfirmed()) {
     return "the nodes are checking that all files have their content\n";
+  }
+  if (copies.partitions_lacking() == 0 && copies.pending_hints() > 0) {
+    return "some content has yet to get all its copies\n";
   }
   if (copies.partitions_lacking() == 0) {
     return "all content has " + Plural(copies.wanted(), "copy", "copies") + "\n";
@@ -202,6 +189,7 @@ json NodeJson(const admin::NodeStatus& node) {
       {"confirmers", std::vector<uint64_t>(node.confirmers().begin(), node.confirmers().end())},
       {"version", node.version()},
       {"is_read_only_member", node.is_read_only_member()},
+      {"in_maintenance", node.in_maintenance()},
       {"answers", node.answers()}};
   if (node.answers()) {
     out.update({{"uptime_millis", node.uptime_millis()},
@@ -215,6 +203,7 @@ json NodeJson(const admin::NodeStatus& node) {
                 {"read_only_reason", node.read_only_reason()},
                 {"suspect_partitions", node.suspect_partitions()},
                 {"missing_chunks", node.missing_chunks()},
+                {"lagging_partitions", node.lagging_partitions()},
                 {"stuck_jobs", JobsJson(node.stuck_jobs())},
                 {"layout_number", node.layout_number()},
                 {"layout_hash", Hash(node.layout_hash())}});
@@ -287,9 +276,21 @@ std::string ClusterText(const admin::StatusResponse& status) {
                     answers ? FormatSize(node.capacity_bytes()) : "?",
                     answers ? Count(node.unmerged_keys()) : "?"});
   }
-  out +=
-      NodeTable(status.nodes(),
-                {"NODE", "ST", "ADDRESS", "ZONE", "PARTS", "USED", "CAPACITY", "UNMERGED"}, rows);
+  std::vector<std::string> header = {"NODE",  "ST",   "ADDRESS",  "ZONE",
+                                     "PARTS", "USED", "CAPACITY", "UNMERGED"};
+  const auto is_in_named_site = [](const admin::NodeStatus& node) {
+    return !node.datacentre().empty() && node.datacentre() != "here";
+  };
+  if (std::ranges::any_of(status.nodes(), is_in_named_site)) {
+    constexpr ptrdiff_t kZoneColumn = 3;
+    header.insert(header.begin() + kZoneColumn, "DATACENTRE");
+    auto row = rows.begin();
+    for (const auto& node : status.nodes()) {
+      row->insert(row->begin() + kZoneColumn, Short(node.datacentre(), kShownName));
+      ++row;
+    }
+  }
+  out += NodeTable(status.nodes(), header, rows);
   out += "\n" + StateLegend(status.nodes()) +
          "PARTS = partitions stored, UNMERGED = partition keys written without a quorum\n\n";
   if (cluster.not_whole() == 0) {
@@ -367,55 +368,6 @@ std::string ToText(const admin::ExplainKeyResponse& explain) {
   return "partition key " + FormatKey(explain.pk()) + ", partition " + Count(explain.partition()) +
          " (ring position " + Count(explain.place()) + ")\n\n" +
          FormatTable({"NODE", "TERM", "SEQ", "STATE"}, rows);
-}
-
-json ToJson(const admin::KvItem& item) {
-  json siblings = json::array();
-  for (const auto& sibling : item.siblings()) {
-    siblings.push_back({{"value", sibling.value()},
-                        {"value_hex", ToHex(sibling.value())},
-                        {"tombstone", sibling.tombstone()},
-                        {"epoch", sibling.epoch()},
-                        {"counter", sibling.counter()},
-                        {"time_millis", sibling.time() >> 16}});
-  }
-  return {{"ck", ToHex(item.ck())}, {"siblings", siblings}};
-}
-
-std::string ToText(const admin::KvItem& item) {
-  // A lone value as it is, for pipes.
-  if (item.siblings_size() == 1) {
-    return item.siblings(0).value() + "\n";
-  }
-  std::string out = Plural(static_cast<uint64_t>(item.siblings_size()), "version") + ":\n";
-  for (const auto& sibling : item.siblings()) {
-    out += DotText(sibling) + " " + (sibling.tombstone() ? "deleted" : ValueText(sibling.value())) +
-           "\n";
-  }
-  return out;
-}
-
-json ToJson(const admin::KvScanResponse& page) {
-  json items = json::array();
-  for (const auto& item : page.items()) {
-    items.push_back(ToJson(item));
-  }
-  return {{"items", items}, {"more", page.more()}};
-}
-
-std::string ToText(const admin::KvScanResponse& page) {
-  std::string out;
-  for (const auto& item : page.items()) {
-    for (const auto& sibling : item.siblings()) {
-      out += FormatKey(item.ck()) + "  " +
-             (sibling.tombstone() ? "deleted" : ValueText(sibling.value())) +
-             (item.siblings_size() > 1 ? "  " + DotText(sibling) : "") + "\n";
-    }
-  }
-  if (page.more()) {
-    out += "... more items follow; raise --limit, or continue with --begin\n";
-  }
-  return out.empty() ? "no items\n" : out;
 }
 
 }  // namespace kvfs::tools

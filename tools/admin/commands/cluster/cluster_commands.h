@@ -1,4 +1,4 @@
-// The commands of kvfs-admin about a cluster and single items. Each prints its answer and
+// The commands of kvfs-admin about a cluster. Each prints its answer and
 // returns an exit code, or the error to be printed.
 #pragma once
 
@@ -37,20 +37,5 @@ Result<int> ApplyCommand(const AdminFlags& flags, const PlanFlags& changes, bool
 Result<int> LeaveClusterCommand(const AdminFlags& flags, PlanFlags plan_flags, bool wait);
 
 Result<int> TransfersCommand(const AdminFlags& flags);
-
-struct KvFlags {
-  std::string pk;
-  std::string ck;
-  std::string value;
-  std::string begin;
-  std::string end;
-  uint32_t limit = 100;
-  std::string level;  // empty: a majority
-  bool force = false;
-};
-Result<int> KvGetCommand(const AdminFlags& flags, const KvFlags& kv);
-Result<int> KvPutCommand(const AdminFlags& flags, const KvFlags& kv);
-Result<int> KvDeleteCommand(const AdminFlags& flags, const KvFlags& kv);
-Result<int> KvScanCommand(const AdminFlags& flags, const KvFlags& kv);
 
 }  // namespace kvfs::tools

@@ -56,9 +56,9 @@ Result<ops::AdminResponse> RepairNode(Asker* asker, uint64_t node, const std::st
   });
 }
 
-Result<Convergence> QueryConvergence(Asker* asker) {
+Result<Convergence> QueryConvergence(Asker* asker, bool ignores_new_writes = false) {
   ops::AdminRequest request;
-  request.mutable_compare_homes();
+  request.mutable_compare_homes()->set_ignores_new_writes(ignores_new_writes);
   KVFS_ASSIGN_OR_RETURN(auto response, asker->Ask(request));
   request.mutable_hints();
   KVFS_ASSIGN_OR_RETURN(const auto answers, AskEveryNode(asker, request));
@@ -206,7 +206,8 @@ Result<int> WaitForFile(const AdminFlags& flags, const std::string& path,
 
 Result<int> VerifyCommand(const AdminFlags& flags, bool strict) {
   KVFS_ASSIGN_OR_RETURN(const auto asker, OpenCluster(flags));
-  KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
+  KVFS_ASSIGN_OR_RETURN(const Convergence found,
+                        QueryConvergence(asker.get(), /*ignores_new_writes=*/true));
   KVFS_ASSIGN_OR_RETURN(const TreeComparison trees, CompareTrees(asker.get()));
   if (flags.json) {
     json result = ConvergenceJson(found);
@@ -284,7 +285,8 @@ Result<int> RepairCommand(const AdminFlags& flags) {
     rows.push_back({std::to_string(answer.node), std::to_string(repair.healed()),
                     std::to_string(repair.failed()), std::to_string(repair.unheard())});
   }
-  KVFS_ASSIGN_OR_RETURN(const Convergence found, QueryConvergence(asker.get()));
+  KVFS_ASSIGN_OR_RETURN(const Convergence found,
+                        QueryConvergence(asker.get(), /*ignores_new_writes=*/true));
   if (flags.json) {
     PrintJson({{"nodes", nodes}, {"after", ConvergenceJson(found)}});
   } else {
