@@ -73,6 +73,9 @@ int Create(int directory, const std::string& name, const backup::Entry& entry,
     *file = env::posix::UniqueFd(fd);
     return error;
   }
+  if (S_ISDIR(entry.mode())) {
+    return ErrorUnless(mkdirat(directory, name.c_str(), S_IRWXU) == 0);
+  }
   if (S_ISLNK(entry.mode())) {
     return ErrorUnless(symlinkat(entry.target().c_str(), directory, name.c_str()) == 0);
   }

@@ -14,8 +14,8 @@
 
 namespace kvfs::tools::posix_sink {
 
-// Creates the file for its owner alone. It must not exist, or be a directory. A regular one is left
-// open for writing in `file`.
+// Creates the file for its owner alone. It must not exist. A regular one is left open for writing
+// in `file`.
 int Create(int directory, const std::string& name, const backup::Entry& entry,
            env::posix::UniqueFd* file);
 // Pages of zeros become holes.
