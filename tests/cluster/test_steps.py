@@ -73,10 +73,11 @@ class BusyFolder(unittest.TestCase):
         self.commands("echo precious >> base; touch mark", "git reset -q --hard", "touch base")
         self.commands("git status -s", "echo 1 >> log", "cp base ../same; cp ../same base", "echo x > .~lock.a#")
         said = self.on(1, "kvfs undo")
-        for reason in ("lock or swap file", "saved a file unchanged", "appended lines", "1 more such step"):
+        for reason in ("lock or swap file", "saved a file unchanged", "appended lines", "2 more such steps"):
             self.assertIn(reason, said)
-        self.on(1, "kvfs undo")
         self.assertEqual(self.on(1, "cat base log; git fsck"), "base\nprecious\n0\n1\n")
+        self.on(1, "kvfs undo")
+        self.assertEqual(self.on(1, "ls; cat base"), "base\nlog\nbase\n")
 
     def test_editor_that_adds_a_line_in_place_is_not_taken_for_a_log(self):
         self.commands("echo 1 > note", "seq 2 > note")

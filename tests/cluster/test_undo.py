@@ -118,7 +118,7 @@ class Undo(unittest.TestCase):
         self.assertEqual(self.on(1, SHOW), "./a:1\n./b:1\n")
         with Terminal(self.machines, 1, "kvfs", "undo", self.path) as terminal:
             terminal.read_until("[y/N]")
-            self.on(1, "echo 2 | tee b c")
+            self.on(1, "setsid -w sh -c 'echo 2 | tee b c'")  # another command, so another step
             terminal.type("y")
             self.assertEqual(terminal.finish()[0], 2)
         self.assertEqual(self.on(1, SHOW), "./a:0\n./b:2\n./c:2\n")
