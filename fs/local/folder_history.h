@@ -65,7 +65,13 @@ class FolderHistory {
   Task<history::MinorChange> Classify(const StoreSteps* steps, StepId id, Bytes path);
   Task<Errno> UndoInBothStores(history::RewindRequest request, StepId step,
                                History::Rewound* outcome);
-  // These two follow the undo of the shared files. `returned` are the directories that are back.
+  // Whether undos of single paths have left a part of the step that can still be undone.
+  Task<bool> IsUndoneInPart(const pb::StepSummary* step, const Steps* all,
+                            history::RewindRequest request);
+  // These follow the undo of the shared files. `returned` are the directories that are back.
+  Task<Errno> RestoreLocalOfRemoved(history::RewindRequest request,
+                                    const std::vector<Bytes>* returned,
+                                    const pb::StepSummary* removed);
   Task<Errno> RestoreLocalBelow(history::RewindRequest request, const std::vector<Bytes>* returned,
                                 const pb::StepSummary* step);
   Task<Errno> RestoreMovedFromElsewhere(history::RewindRequest request, StepId step);

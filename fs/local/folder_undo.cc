@@ -60,6 +60,26 @@ Task<MinorChange> FolderHistory::Classify(const StoreSteps* steps, StepId id, By
                                                                               : of_shared;
 }
 
+Task<bool> FolderHistory::IsUndoneInPart(const pb::StepSummary* step, const Steps* all,
+                                         history::RewindRequest request) {
+  uint64_t taken_back = 0;
+  for (const pb::StepSummary& later : all->newest) {
+    taken_back += later.undoes() == step->id() && !later.is_undone() ? later.count() : 0;
+  }
+  if (taken_back >= step->count()) {
+    co_return false;
+  }
+  bool would_change = false;
+  request.is_dry_run = true;
+  request.report = [&would_change](const RewindAction& action) {
+    would_change |=
+        action.kind == RewindAction::Kind::kRestored || action.kind == RewindAction::Kind::kRemoved;
+  };
+  History::Rewound outcome;
+  const Errno planned = co_await UndoInBothStores(std::move(request), step->id(), &outcome);
+  co_return planned.ok() && would_change;
+}
+
 Task<FsResult<FolderHistory::Choice>> FolderHistory::ChooseStep(Bytes path, Credentials reader) {
   // Each listing reads all of history, and each step in it a few rows more.
   constexpr uint32_t kFewSteps = 64;
@@ -69,7 +89,11 @@ Task<FsResult<FolderHistory::Choice>> FolderHistory::ChooseStep(Bytes path, Cred
   for (const uint32_t limit : {kFewSteps, kManySteps}) {
     KVFS_CO_ASSIGN_OR_RETURN(const StoreSteps steps, co_await LoadSteps(path, reader, limit, 0));
     for (const pb::StepSummary& step : steps.merged.newest) {
-      if (step.undoes() != 0 || step.is_undone() || !seen.insert(step.id()).second) {
+      if (step.undoes() != 0 || !seen.insert(step.id()).second) {
+        continue;
+      }
+      if (step.is_undone() &&
+          !co_await IsUndoneInPart(&step, &steps.merged, {.path = path, .reader = reader})) {
         continue;
       }
       const MinorChange minor = co_await Classify(&steps, step.id(), path);
@@ -93,13 +117,46 @@ Task<Errno> FolderHistory::RestoreLocalBelow(history::RewindRequest request,
   if (returned->empty() || step->author() != 0) {
     co_return Errno();
   }
-  KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await local_->Steps("/", 1, step->id()));
+  KVFS_CO_ASSIGN_OR_RETURN(const auto own, co_await local_->Steps(request.path, 1, step->id()));
+  if (own.steps().empty() && !step->program().empty()) {
+    co_return Errno();
+  }
   // Changes whose step is not known have other ids in each store.
   request.at =
       own.steps().empty() ? step->wall_began() - kStepPauseMicros : own.steps(0).wall_began() - 1;
   for (const Bytes& directory : *returned) {
     request.path = directory;
     KVFS_CO_RETURN_IF_ERROR(co_await local_->RewindBelow(&request));
+  }
+  co_return Errno();
+}
+
+// The same for a directory that another undo has brought back, or that this one must make.
+Task<Errno> FolderHistory::RestoreLocalOfRemoved(history::RewindRequest request,
+                                                 const std::vector<Bytes>* returned,
+                                                 const pb::StepSummary* removed) {
+  std::vector<Bytes> done = *returned;
+  request.at = removed->wall_began() - 1;
+  for (const pb::PathChange& change : removed->changes()) {  // the topmost come first
+    const auto contains = [&](const Bytes& top) { return change.path().starts_with(top + "/"); };
+    if (change.kind() == pb::PathChange::CREATED || std::ranges::any_of(done, contains)) {
+      continue;
+    }
+    request.path = done.emplace_back(change.path());
+    History::Rewound outcome;
+    const Errno restored = co_await RewindLocal(&request, &outcome);
+    if (!restored.ok()) {
+      request.report(
+          {.kind = RewindAction::Kind::kFailed, .path = request.path, .error = restored});
+    }
+  }
+  // A summary lists only some changes.
+  const uint64_t known = removed->changes_size() + removed->count_below();
+  if (returned->empty() && removed->count() > known) {
+    const Bytes& last = removed->changes().rbegin()->path();
+    request.report({.kind = RewindAction::Kind::kFailed,
+                    .path = last.substr(0, last.rfind('/')),
+                    .error = history::kLocalFilesLeft});
   }
   co_return Errno();
 }
@@ -159,16 +216,21 @@ Task<Errno> FolderHistory::UndoInBothStores(history::RewindRequest request, Step
   if (!shared.ok() && shared != history::kNoSuchStep) {
     co_return shared;
   }
+  KVFS_CO_ASSIGN_OR_RETURN(const auto removed, co_await local_->StepInRemoved(local.path, step));
   History::Rewound of_local;
   const Errno done = co_await local_->Undo(local, step, &of_local);
   outcome->in_use = of_local.in_use;
-  if (!done.ok() && (done != history::kNoSuchStep || !shared.ok())) {
+  if (!done.ok() && (done != history::kNoSuchStep || !(shared.ok() || removed.has_value()))) {
     co_return done;
   }
   if (has_displaced) {
     KVFS_CO_RETURN_IF_ERROR(co_await RestoreMovedFromElsewhere(local, step));
   }
   KVFS_CO_RETURN_IF_ERROR(co_await RestoreLocalBelow(local, &returned, &outcome->undone));
+  if (removed.has_value()) {
+    KVFS_CO_RETURN_IF_ERROR(co_await RestoreLocalOfRemoved(local, &returned, &*removed));
+    history::AddToStep(*removed, &outcome->undone);
+  }
   if (done.ok()) {
     history::AddToStep(of_local.undone, &outcome->undone);
   }

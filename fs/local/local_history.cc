@@ -280,7 +280,10 @@ Task<Errno> LocalHistory::CopyTo(const Mapping* mapping, history::RewindRequest 
 
 Task<Errno> LocalHistory::Rewind(const history::RewindRequest* request, History::Rewound* outcome,
                                  Bytes* missing) {
-  KVFS_CO_ASSIGN_OR_RETURN(const auto mappings, co_await MappingsOf(request->path));
+  KVFS_CO_ASSIGN_OR_RETURN(auto mappings, co_await MappingsOf(request->path));
+  // A directory that was removed and restored has two shadows. That of the time comes first.
+  std::ranges::stable_partition(mappings,
+                                [this](const Mapping& one) { return !HasNamesIn(one.directory); });
   for (const Mapping& mapping : mappings) {
     history::RewindRequest own = *request;
     own.path = mapping.stored;
@@ -378,6 +381,26 @@ Task<FsResult<pb::MomentReply>> LocalHistory::Steps(Bytes path, uint32_t limit, 
   question.set_max_steps(limit);
   question.set_only_step(only_step);
   co_return co_await shadows_->vfs()->history()->Changes(std::move(question));
+}
+
+Task<FsResult<std::optional<pb::StepSummary>>> LocalHistory::StepInRemoved(Bytes path,
+                                                                           StepId step) {
+  KVFS_CO_ASSIGN_OR_RETURN(auto mappings, co_await MappingsOf(std::move(path)));
+  std::erase_if(mappings, [this](const Mapping& one) { return HasNamesIn(one.directory); });
+  std::optional<pb::StepSummary> found;
+  if (mappings.empty()) {
+    co_return found;
+  }
+  pb::MomentRequest::Changes question;
+  *question.mutable_filter() = FilterOfShadows(mappings);
+  question.set_max_steps(1);
+  question.set_only_step(step);
+  KVFS_CO_ASSIGN_OR_RETURN(const auto reply,
+                           co_await shadows_->vfs()->history()->Changes(std::move(question)));
+  if (!reply.steps().empty()) {
+    ShowPaths(&found.emplace(reply.steps(0)));
+  }
+  co_return found;
 }
 
 Bytes LocalHistory::ShownPath(ByteView stored) const {

@@ -49,6 +49,9 @@ class LocalHistory {
 
   // As History::Changes() for steps. The changes keep the paths of the local store.
   Task<FsResult<pb::MomentReply>> Steps(Bytes path, uint32_t limit, StepId only_step = 0);
+  // Returns what the step has changed in shared directories that have been removed, with the paths
+  // that programs saw.
+  Task<FsResult<std::optional<pb::StepSummary>>> StepInRemoved(Bytes path, StepId step);
   // Gives them the paths that programs see.
   void ShowPaths(pb::StepSummary* step) const;
   Task<history::MinorChange> Classify(pb::StepSummary step, Bytes named);

@@ -99,7 +99,7 @@ class Standalone(OnAMount, unittest.TestCase):
     def test_versions_are_listed_printed_compared_and_purged(self):
         for script in ("echo 1 > f; echo other > g", "echo 22 > f", "echo 3 >> f", "sed -i 1d f", "rm f g"):
             moment()
-            self.shell(script)
+            self.shell(f"setsid -w sh -c '{script}'")  # each is a step
         versions = json.loads(self.shell("kvfs history f --json"))["versions"]
         self.assertEqual([(one["change"], one["size"]) for one in versions],
                          [("truncated", 2), ("written", 3), ("replaced", 5), ("deleted", 2)])

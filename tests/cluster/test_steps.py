@@ -90,6 +90,50 @@ class BusyFolder(unittest.TestCase):
         self.assertEqual(self.on(1, "find . -mindepth 1; cat new/name/f"),
                          "./new\n./new/name\n./new/name/f\n1\n")
 
+    def test_moves_of_directories_are_undone_and_redone(self):
+        for number, line in enumerate(("mkdir n; mv site n", "rm -r site; mv site.new site",
+                                       "mv site old; mv site.new site", "mkdir z; mv site.new z; rm -r site")):
+            with self.subTest(line):
+                self.commands(f"rm -rf *; mkdir site site.new; echo old{number} | tee site/a site/b",
+                              "echo new | tee site.new/a site.new/c")
+                before = harness.describe_tree(self.path, times=False)
+                self.commands(line)
+                after = harness.describe_tree(self.path, times=False)
+                said = self.on(1, "kvfs undo")
+                self.assertEqual(harness.describe_tree(self.path, times=False), before)
+                self.on(1, said.partition("To take this back: ")[2])
+                self.assertEqual(harness.describe_tree(self.path, times=False), after)
+
+    def test_directories_that_have_changed_places_stay_whole(self):
+        self.commands("mkdir -p p/s; echo 1 > p/a; echo 2 > p/s/b", "mv p old; mv old/s p")
+        after = harness.describe_tree(self.path, times=False)
+        self.assertIn("kvfs rewind FILE", self.on(1, "kvfs undo", code=2))
+        self.assertEqual(harness.describe_tree(self.path, times=False), after)
+
+    def test_undo_takes_the_rest_of_a_step_that_was_undone_for_one_path(self):
+        self.commands("echo 1 | tee f g", "echo 2 | tee f g")
+        self.assertEqual(self.on(1, "kvfs undo f > /dev/null; kvfs undo > /dev/null; cat f g"), "1\n1\n")
+        self.assertEqual(self.on(1, "kvfs undo > /dev/null; ls"), "")
+
+    def test_line_of_a_rewind_gives_the_latest_local_file(self):
+        self.commands("echo .env > .kvfsignore", "echo 1 > .env", "echo 2 > .env")
+        step = self.steps()[0]["id"]
+        self.on(1, f"kvfs rewind . --id {step} --dry-run; setsid -w sh -c 'echo 3 > .env'")
+        said = self.on(1, f"kvfs rewind . --id {step}")
+        self.assertEqual(self.on(1, "cat .env"), "1\n")
+        self.on(1, said.partition("To undo this: ")[2])
+        self.assertEqual(self.on(1, "cat .env"), "3\n")
+
+    def test_local_file_returns_to_a_directory_that_another_undo_has_restored(self):
+        self.commands("echo .env > .kvfsignore", "mkdir p; echo 1 | tee p/f p/.env", "rm -r p")
+        step = self.steps()[0]["id"]
+        self.on(2, "kvfs undo; kvfs sync .")
+        self.assertEqual(self.on(1, f"kvfs undo --id {step} > /dev/null; cat p/.env"), "1\n")
+        self.commands("rm p/.env", "rm -r p")
+        self.assertEqual(self.on(1, "kvfs undo > /dev/null; ls -A p"), "f\n")
+        self.assertEqual(self.on(1, "kvfs undo > /dev/null; cat p/.env; kvfs sync . > /dev/null"), "1\n")
+        self.assertEqual(self.on(2, "ls -A p"), "f\n")
+
     def test_log_that_another_machine_is_writing_stays(self):
         self.commands("echo 1 > note")
         self.start(2, "exec >> log; rm note; n=0; while :; do echo $((n += 1)); sleep .3; done")
@@ -174,6 +218,15 @@ class BusyFolder(unittest.TestCase):
         said = self.on(1, "kvfs space .")
         self.assertIn(f"rm {self.path}/big", said)
         self.assertRegex(said, r"\.pack \(part of a repository")
+
+
+class OneMachine(unittest.TestCase):
+    def test_reading_a_directory_is_no_step(self):
+        machines = JoinedMachines(1)
+        self.addCleanup(machines.close)
+        machines.shell(1, "", f"{APART} 'mkdir d; echo 1 > d/f'; {APART} 'rm d/f'; ls d")
+        machines.remount(1)  # which stores the time of the read
+        self.assertEqual(machines.shell(1, "", "kvfs undo > /dev/null; cat d/f"), "1\n")
 
 
 if __name__ == "__main__":

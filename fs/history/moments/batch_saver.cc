@@ -240,10 +240,15 @@ Result<Cause::Cause> BatchSaver::CauseOf(const Item& item) {
   if (item.subject.is_record()) {
     const Owner& owner = owners_.at(item.subject.owner);
     const Cause::Cause cause = CauseBetween(*owner.before, owner.after);
+    if (cause != Cause::ATTRIBUTES) {
+      return cause;
+    }
+    // A directory's record also takes over the times of its entries when the mount notes a read.
+    const bool notes_read = item.step->id == 0 && item.subject.owner == item.subject.home &&
+                            owner.before->atime().set_at() != owner.after->atime().set_at();
     // One record can remove a subdirectory and make another, which changes only the times.
-    const bool follows_entries = cause == Cause::ATTRIBUTES &&
-                                 owner.before->owner_set_at() == owner.after->owner_set_at() &&
-                                 ChangesEntriesOf(item.subject.owner);
+    const bool follows_entries = owner.before->owner_set_at() == owner.after->owner_set_at() &&
+                                 (notes_read || ChangesEntriesOf(item.subject.owner));
     return follows_entries ? Cause::NAMED : cause;
   }
   const Result<pb::Dentry> entry =

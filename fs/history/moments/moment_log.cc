@@ -342,9 +342,9 @@ Result<int64_t> MomentLog::Mark() {
   }
   pb::Moment& moment = Take(clock_.Now());
   moment.set_is_protected(true);
-  if (moment.wall_mark() == 0) {  // a whole millisecond is short to type
-    moment.set_wall_mark((clock_.Wall() / 1000 + 1) * 1000);
-  }
+  // A whole millisecond is short to type. An earlier mark would do for this store, but the
+  // machine-local files may have changed since.
+  moment.set_wall_mark(std::max(moment.wall_mark(), (clock_.Wall() / 1000 + 1) * 1000));
   KVFS_RETURN_IF_ERROR(SaveLocked());
   return moment.wall_mark();
 }

@@ -248,8 +248,9 @@ class UndoPlanner {
         (splits_links || is_gone || contested_units_.contains(directory->unit))) {
       added->set_obstacle(pb::UndoPlan::OTHER_CHANGES);
     }
-    added->set_is_moved(added->is_directory() && added->obstacle() == pb::UndoPlan::NONE &&
-                        first.moved_to.has_value());
+    if (is_directory && added->obstacle() == pb::UndoPlan::NONE && first.moved_to.has_value()) {
+      added->set_moved(first.before.ino);
+    }
     if (directory->unit != 0 && added->obstacle() != pb::UndoPlan::NONE) {
       touched_units_.insert(directory->unit);
     }

@@ -170,6 +170,30 @@ Task<FsResult<bool>> Rewinder::IsBelow(const LoadedInode* directory, Ino ancesto
   co_return parent == ancestor;
 }
 
+Task<Errno> Rewinder::MoveHere(const Target* target, Slot* slot) {
+  const auto moved = co_await LoadInode(parts_->client, slot->past->origin);
+  if (!moved.ok()) {
+    co_return Errno();
+  }
+  KVFS_CO_ASSIGN_OR_RETURN(const bool is_inside, co_await IsBelow(&*moved, top_));
+  Errno done = is_inside ? 0 : EXDEV;
+  const pb::Link& from = moved->record.sole_link();
+  if (done.ok() && request_.is_dry_run) {
+    pretended_[{from.parent(), from.name()}] = std::nullopt;
+    if (target->inode.has_value()) {
+      pretended_[{target->inode->ref.ino, slot->name}] = *moved;
+    }
+  } else if (done.ok()) {
+    done = co_await restorer_.MoveDirectory(&*moved, target->inode->ref, slot->name);
+  }
+  if (done.ok()) {
+    ++moves_;
+    slot->present = *moved;
+    Report(Kind::kRestored, target->path + "/" + slot->name, &*slot->past);
+  }
+  co_return Errno();
+}
+
 // It precedes all removals, which would take a moved directory apart. One that cannot move back,
 // as when its name is taken, is copied like any other.
 Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
@@ -189,24 +213,13 @@ Task<Errno> Rewinder::MoveBack(const PastFile* past, const Target* target) {
         ancestors_.size() > kMaxDepth || slot->past->source.record.is_frozen()) {
       continue;  // the walk that follows reports it
     }
-    const auto moved = co_await LoadInode(parts_->client, slot->past->origin);
     const bool may_move = selection == nullptr || selection->WasMoved(target->path + "/" + name);
-    if (!slot->present.has_value() && moved.ok() && may_move) {
-      KVFS_CO_ASSIGN_OR_RETURN(const bool is_inside, co_await IsBelow(&*moved, top_));
-      Errno done = is_inside ? 0 : EXDEV;
-      const pb::Link& from = moved->record.sole_link();
-      if (done.ok() && request_.is_dry_run) {
-        pretended_[{from.parent(), from.name()}] = std::nullopt;
-        pretended_[{target->inode->ref.ino, name}] = *moved;
-      } else if (done.ok()) {
-        done = co_await restorer_.MoveDirectory(&*moved, target->inode->ref, name);
-      }
-      if (done.ok()) {
-        slot->present = *moved;
-        Report(Kind::kRestored, target->path + "/" + name, &*slot->past);
-      }
+    if (!slot->present.has_value() && may_move) {
+      KVFS_CO_RETURN_IF_ERROR(co_await MoveHere(target, &*slot));
     }
-    if (slot->is_directory() && !IsUntouched(*slot)) {
+    const bool is_occupied = selection != nullptr && may_move && slot->is_directory() &&
+                             slot->present->ref != slot->past->origin;
+    if (slot->is_directory() && !is_occupied && !IsUntouched(*slot)) {
       const Target below{slot->present, target->path + "/" + name};
       const Errno done = co_await MoveBack(&*slot->past, &below);
       KVFS_CO_RETURN_IF_ERROR(done);
@@ -260,8 +273,14 @@ Task<Errno> Rewinder::RewindDirectory(const PastFile* past, const Target* target
   if (is_in_place && past != nullptr && ancestors_.empty() && !source_.at.has_value() &&
       request_.displacement == Displacement::kAny) {
     top_ = target->inode->ref.ino;
-    const Errno moved = co_await MoveBack(past, target);
-    KVFS_CO_RETURN_IF_ERROR(moved);
+    // A move can free the name for another. Only an undo knows its moves, and can afford to repeat.
+    for (size_t earlier = SIZE_MAX; earlier != moves_;) {
+      earlier = moves_;
+      KVFS_CO_RETURN_IF_ERROR(co_await MoveBack(past, target));
+      if (source_.selection == nullptr) {
+        break;
+      }
+    }
   }
   std::set<Bytes> names;
   // `only_brings_back` needs the present names for the companions that a database has got since.

@@ -22,6 +22,7 @@ inline constexpr Errno kNeverArrived = EREMOTE;
 inline constexpr Errno kBeingWritten = EINPROGRESS;
 inline constexpr Errno kWouldBeShared = ENOTUNIQ;
 inline constexpr Errno kNoSuchStep = ENOMSG;
+inline constexpr Errno kLocalFilesLeft = EMLINK;  // of a directory that has been removed since
 Errno ErrorOf(Selection::Obstacle obstacle);
 
 // What a rewind does to one path.
@@ -107,6 +108,8 @@ class Rewinder {
   Task<FsResult<bool>> WasRemoved(Ino directory, Bytes name);
   // Gives the directories below `past` that have only been moved within the tree their names back.
   Task<Errno> MoveBack(const PastFile* past, const Target* target);
+  // Moves the slot's past directory to its free name, if that still exists within the tree.
+  Task<Errno> MoveHere(const Target* target, Slot* slot);
   Task<FsResult<bool>> IsBelow(const LoadedInode* directory, Ino ancestor);
   // Returns the slot's directory, which it makes if there is none.
   Task<FsResult<Target>> Enter(const Target* parent, const Slot* slot);
@@ -138,6 +141,8 @@ class Rewinder {
   Task<Errno> UndoFamily(const PastFile* past, const Target* target, Slot slot,
                          std::set<Bytes>* names);
   Task<Errno> UndoDirectory(const Target* target, Slot slot);
+  // Moves a directory back whose name, or whose parent, the walk had to make way for first.
+  Task<Errno> UndoMove(const Target* target, Slot* slot);
   // Fails unless the name is free, or leads to what the step has left.
   Task<Errno> CheckUnchangedSince(const Target* target, const Slot* slot);
   // Fails with kBeingWritten if the undo would take the file from a program that appends to it.
@@ -160,6 +165,7 @@ class Rewinder {
   std::vector<Ino> ancestors_;  // the past directories that are being read
   Bytes changed_path_ = request_.path;
   size_t failures_ = 0;
+  size_t moves_ = 0;
   // If a file is copied under another name: that one, and its own.
   std::optional<std::pair<Bytes, Bytes>> copied_as_;
   Ino top_ = 0;  // the present directory that is rewound

@@ -67,8 +67,40 @@ Task<Errno> Rewinder::UndoDirectory(const Target* target, Slot slot) {
   co_return co_await RewindSlot(target, std::move(slot), /*is_forced=*/false);
 }
 
+Task<Errno> Rewinder::UndoMove(const Target* target, Slot* slot) {
+  if (!(co_await LoadInode(parts_->client, slot->past->origin)).ok()) {
+    co_return Errno();  // it is gone, and so is copied from the past
+  }
+  if (slot->is_directory()) {
+    if (source_.selection->IsMoved(slot->present->ref.ino)) {
+      co_return kHasOtherChanges;  // two have changed places, and neither name can be freed
+    }
+    const Slot occupant{.name = slot->name, .present = slot->present};
+    KVFS_CO_RETURN_IF_ERROR(co_await Remove(target, &occupant));
+    slot->present.reset();
+  }
+  if (slot->present.has_value()) {
+    co_return Errno();
+  }
+  if (!request_.is_dry_run) {
+    KVFS_CO_RETURN_IF_ERROR(co_await restorer_.Flush());
+  }
+  co_return co_await MoveHere(target, slot);
+}
+
 Task<Errno> Rewinder::UndoFamily(const PastFile* past, const Target* target, Slot slot,
                                  std::set<Bytes>* names) {
+  const Selection& selection = *source_.selection;
+  const bool is_in_place =
+      slot.is_directory() && slot.was_directory() && slot.present->ref == slot.past->origin;
+  if (!is_in_place && request_.displacement == Displacement::kAny) {
+    if (slot.was_directory() && selection.WasMoved(target->path + "/" + slot.name)) {
+      KVFS_CO_RETURN_IF_ERROR(co_await UndoMove(target, &slot));
+    } else if (slot.is_directory() && selection.IsMoved(slot.present->ref.ino)) {
+      // It goes when the walk reaches the name that it had.
+      co_return slot.past.has_value() ? kHasOtherChanges : Errno();
+    }
+  }
   if (target->is_selected_whole) {
     // A version that this machine lacks must not be passed over in silence.
     KVFS_CO_RETURN_IF_ERROR(ErrorOf(source_.selection->ObstacleAt(target->path + "/" + slot.name)));

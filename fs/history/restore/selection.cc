@@ -33,8 +33,9 @@ Selection::Selection(const pb::UndoPlan& plan) {
     if (!one.is_new()) {
       earlier.push_back(one.path());
     }
-    if (one.is_moved()) {
+    if (one.moved() != 0) {
       moved_.insert(one.path());
+      moved_directories_.insert(one.moved());
     }
     if (one.keeps_name()) {
       kept_names_.insert(one.path());

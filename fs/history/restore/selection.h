@@ -19,6 +19,8 @@ class Selection {
 
   bool Has(const Bytes& path) const { return paths_.contains(path); }
   bool WasMoved(const Bytes& path) const { return moved_.contains(path); }
+  // Whether the step has moved that directory away from a selected path.
+  bool IsMoved(Ino directory) const { return moved_directories_.contains(directory); }
   // Whether the step has changed only the attributes of that directory.
   bool KeepsName(const Bytes& path) const { return kept_names_.contains(path); }
   Obstacle ObstacleAt(const Bytes& path) const;
@@ -40,6 +42,7 @@ class Selection {
   std::flat_set<Bytes> paths_;
   std::flat_set<Bytes> earlier_;  // those that existed before the step
   std::set<Bytes> moved_;
+  std::set<Ino> moved_directories_;
   std::set<Bytes> kept_names_;
   std::map<Bytes, Obstacle> obstacles_;
   std::multimap<Bytes, Ino> directories_;

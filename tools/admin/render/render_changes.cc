@@ -39,8 +39,8 @@ std::string StepHeading(const admin::HistoryStep& step) {
   const std::string first = FormatLocalTime(step.first());
   const std::string last = FormatLocalTime(step.last());
   return std::format(
-      "step {}, {} by {}{}, {}:\n", FormatStepId(step.id()), Plural(step.count(), "change"),
-      step.program().empty() ? "" : Printable(step.program()) + " on ", Printable(step.machine()),
+      "step {}, {}{} on {}, {}:\n", FormatStepId(step.id()), Plural(step.count(), "change"),
+      step.program().empty() ? "" : " by " + Printable(step.program()), Printable(step.machine()),
       first == last ? "at " + first : "from " + first + " to " + last);
 }
 
@@ -143,8 +143,10 @@ std::string StepText(const admin::HistoryStep& step, const std::string& base) {
   }
   const admin::HistoryItem& top = step.changes(0);
   const std::string slash = S_ISDIR(top.mode()) ? "/" : "";
-  std::string text =
-      VerbOfChange(top, step.is_running()) + " " + RelativeStepPath(top.path(), base) + slash;
+  // What happened below a directory matters more than its own times.
+  const bool is_only_top = top.what() == "attributes" && step.count_below() > 0;
+  std::string text = (is_only_top ? "changed" : VerbOfChange(top, step.is_running())) + " " +
+                     RelativeStepPath(top.path(), base) + slash;
   if (!top.to().empty()) {
     text += " to " + RelativeStepPath(top.to(), base) + slash;
   }

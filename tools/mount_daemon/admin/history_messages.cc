@@ -49,6 +49,9 @@ std::string WhyNotRestored(fs::Errno error, const std::string& author) {
     case history::kWouldBeShared.value():
       return "its name is machine-local now, and the undo would share it; `kvfs rewind --to` "
              "copies the earlier version";
+    case history::kLocalFilesLeft.value():
+      return "it has been removed since, so only some of its machine-local files are back; "
+             "`kvfs rewind` brings back all";
     case history::kNoSuchStep.value():
       return "history has no such change to undo; `kvfs history` lists the steps";
     case EOPNOTSUPP:

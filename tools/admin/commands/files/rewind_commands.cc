@@ -218,6 +218,12 @@ Result<int> UndoCommand(const HistoryFlags& flags) {
     PrintLine("This was a dry run; nothing has changed.");
   } else {
     PrintText(UndoneText(answer, place.mountpoint, /*was_shown=*/asks));
+    if (answer.failed() > 0) {
+      PrintLine(
+          std::format("To get a copy of a file as it was before this step: kvfs rewind FILE "
+                      "--id {} --to COPY",
+                      FormatStepId(answer.steps(0).id())));
+    }
     if (answer.own_step() != 0) {
       PrintLine("To take this back: " + UndoLine(answer.own_step(), place.mountpoint));
     }
