@@ -113,7 +113,10 @@ Task<Status> ChunkHints::GivePartition(uint32_t partition, env::NodeId replica) 
     const auto answer =
         co_await peers_->Call(replica, Method::kListChunks, std::move(body), options_.call_micros);
     KVFS_CO_RETURN_IF_ERROR(answer.status());
-    KVFS_CO_ASSIGN_OR_RETURN(const auto theirs, Parse<pb::ListChunksReply>(*answer));
+    pb::ListChunksReply theirs;
+    if (!theirs.ParseFromString(*answer)) {
+      co_return Status::InvalidArgument("invalid reply from a peer: cannot be parsed");
+    }
     std::vector<pb::ListChunksReply> own(1);
     KVFS_CO_ASSIGN_OR_RETURN(own[0], home_->List(request, options_.partition_bits));
     KVFS_CO_ASSIGN_OR_RETURN(const auto end, EndOfCommonPage(own[0], theirs));
