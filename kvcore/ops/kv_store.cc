@@ -57,8 +57,14 @@ KvStore::KvStore(node::ClusterNode* node, const replication::Placement* placemen
       env_(node->env()),
       options_(KvCoordinatorOptions(node)),
       ops_(env_.random->Next() | 1),  // a session is never 0
-      coordinator_(options_, placement, node->peers(), env_.clock, env_.scheduler),
       tasks_(env_.scheduler) {}
+
+replication::Coordinator& KvStore::coordinator() {
+  std::call_once(has_coordinator_, [this] {
+    coordinator_.emplace(options_, placement_, node_->peers(), env_.clock, env_.scheduler);
+  });
+  return *coordinator_;
+}
 
 Result<KvQuorum> KvStore::QuorumOf(ByteView pk, std::string_view level, KvQuorum::Use use) const {
   const auto layouts = node_->layouts();
@@ -140,7 +146,7 @@ Task<Result<replication::pb::ReadReply>> KvStore::Read(replication::pb::ReadRequ
   const Status reached = co_await Reach(request.pk(), quorum);
   KVFS_CO_RETURN_IF_ERROR(reached);
   const env::Deadline deadline(env_.clock, kKvReadMicros);
-  co_return co_await coordinator_.Query(std::move(request), deadline);
+  co_return co_await coordinator().Query(std::move(request), deadline);
 }
 
 Task<Result<versioning::VersionedValue>> KvStore::ReadDecided(replication::ItemKey key,
@@ -149,7 +155,7 @@ Task<Result<versioning::VersionedValue>> KvStore::ReadDecided(replication::ItemK
   request.set_pk(key.pk);
   request.add_cks(key.ck);
   KVFS_CO_ASSIGN_OR_RETURN(const replication::pb::ReadReply reply,
-                           co_await coordinator_.Query(std::move(request), deadline));
+                           co_await coordinator().Query(std::move(request), deadline));
   if (reply.entries().empty()) {
     co_return versioning::VersionedValue();
   }
@@ -174,8 +180,8 @@ Task<replication::CommitResult> KvStore::Commit(KvChange change) {
       co_return result;
     }
     const replication::OpId op = ops_.Begin();
-    result = co_await coordinator_.Submit(std::move(*txn), op, /*first_attempt=*/true,
-                                          /*sync=*/true, deadline, ops_.Watermark());
+    result = co_await coordinator().Submit(std::move(*txn), op, /*first_attempt=*/true,
+                                           /*sync=*/true, deadline, ops_.Watermark());
     ops_.Finish(op.sequence);
     // A conflict means that another write came after the read, and the plan must include it.
     if (result.status.code() != Code::kConflict) {
@@ -193,13 +199,13 @@ Task<Status> KvStore::AwaitCopies(Bytes pk, replication::PkState state, KvQuorum
     request.set_pk(pk);
     const env::Deadline deadline(env_.clock, kKvReadMicros);
     KVFS_CO_ASSIGN_OR_RETURN(const replication::pb::ReadReply reply,
-                             co_await coordinator_.Query(std::move(request), deadline));
+                             co_await coordinator().Query(std::move(request), deadline));
     state = replication::FromProto(reply.state());
   }
   Answers answers = co_await Gather(StateRequestFor(pk), quorum, state);
   if (!quorum.IsMetBy(answers.nodes)) {
     // A replica that has just returned may wait for its hints yet.
-    (void)co_await coordinator_.Repair(pk, kKvGatherMicros);
+    (void)co_await coordinator().Repair(pk, kKvGatherMicros);
     answers = co_await Gather(StateRequestFor(pk), quorum, state);
   }
   if (!quorum.IsMetBy(answers.nodes)) {
@@ -249,7 +255,9 @@ Task<Result<versioning::Dot>> KvStore::Write(KvChange change, KvQuorum quorum) {
 
 Task<void> KvStore::Close() {
   co_await tasks_.Drain();
-  co_await coordinator_.Close();
+  if (coordinator_.has_value()) {
+    co_await coordinator_->Close();
+  }
 }
 
 }  // namespace kvfs::ops

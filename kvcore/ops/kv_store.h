@@ -5,6 +5,8 @@
 #pragma once
 
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -51,6 +53,8 @@ class KvStore {
     replication::pb::ReadReply newest;
   };
 
+  // Made at its first use, because the node has no peers before it has started.
+  replication::Coordinator& coordinator();
   // Asks all replicas until enough of them answer with a state of at least `least`, or for 2 s.
   Task<Answers> Gather(replication::pb::ReadRequest request, KvQuorum quorum,
                        replication::PkState least);
@@ -65,7 +69,8 @@ class KvStore {
   const env::Env env_;
   const replication::CoordinatorOptions options_;
   client::OpTracker ops_;
-  replication::Coordinator coordinator_;
+  std::once_flag has_coordinator_;
+  std::optional<replication::Coordinator> coordinator_;
   env::TaskSet tasks_;
 };
 
