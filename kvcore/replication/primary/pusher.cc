@@ -1,6 +1,7 @@
 #include "kvcore/replication/primary/pusher.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "kvcore/model/keys.h"
@@ -8,6 +9,21 @@
 #include "kvcore/model/slow_link.h"
 
 namespace kvfs::replication {
+namespace {
+
+// A replica that is not needed for the majority has several transactions waiting, and its threads
+// may take them out of order. Sending one again costs far less than a state transfer.
+constexpr std::array<int64_t, 3> kOvertakingPausesMicros{1'000, 5'000, 25'000};
+
+bool MayHaveOvertaken(const pb::ApplyRequest& entry, const pb::HomeReply& reply) {
+  constexpr uint64_t kMaxWaiting = 256;
+  const PkState held = FromProto(reply.state());
+  const PkState needed = FromProto(entry.previous());
+  return reply.granted() && !reply.applied() && held.epoch == needed.epoch &&
+         held.seq < needed.seq && needed.seq - held.seq <= kMaxWaiting;
+}
+
+}  // namespace
 
 Pusher::Pusher(const PusherOptions& options, env::NodeId self, Peers* peers,
                env::Scheduler* scheduler, Denied denied, Missed missed, Hopeless hopeless,
@@ -132,6 +148,13 @@ Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Entry entry,
   // is left out needs a state transfer.
   for (bool is_first = true; is_first || !round->IsDecided(); is_first = false) {
     auto reply = co_await Call(home, Method::kApply, *body, timeout);
+    for (const int64_t pause : kOvertakingPausesMicros) {
+      if (!reply.ok() || !MayHaveOvertaken(*entry, *reply)) {
+        break;
+      }
+      co_await env::SleepFor(scheduler_, pause);
+      reply = co_await Call(home, Method::kApply, *body, timeout);
+    }
     if (reply.ok() && reply->granted() && !reply->applied()) {
       const PkState next = FromProto(entry->next());
       reply = co_await Install(home, reign, entry->pk(), next, entry->sync());
