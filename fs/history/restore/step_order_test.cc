@@ -21,7 +21,7 @@ TEST(StepOrder, StepOfBothStoresIsOne) {
   const std::vector local{SummaryOf(3, 30), SummaryOf(2, 19)};
   const auto all = MergeSteps({SummaryOf(4, 40), SummaryOf(2, 20), SummaryOf(1, 10)}, local);
   EXPECT_THAT(all | std::views::transform(&pb::StepSummary::id) | std::ranges::to<std::vector>(),
-              testing::ElementsAre(4, 3, 2, 1));
+              ::testing::ElementsAre(4, 3, 2, 1));
   EXPECT_EQ(all[2].count(), 2U);
   EXPECT_EQ(all[2].wall_began(), 19);
 }
