@@ -73,7 +73,8 @@ class Costs(OperatedCluster):
             (top / str(number)).rename(top / str(number + 1))
         served = self.requests() - before
         self.assertGreaterEqual(served["submit"], 2000)
-        self.assertLessEqual(served["install"], 2)
+        self.assertGreaterEqual(served["apply"], 2 * 2000)
+        self.assertLessEqual(served["page"], 2)  # a transfer of this small directory has one page
 
     def test_four_mounts_rename_in_one_directory(self):
         machines = network.Network(7)

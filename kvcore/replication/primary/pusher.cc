@@ -13,6 +13,7 @@ namespace {
 
 // A replica that is not needed for the majority has several transactions waiting, and its threads
 // may take them out of order. Sending one again costs far less than a state transfer.
+// Longer pauses would hold up all the transactions that follow.
 constexpr std::array<int64_t, 3> kOvertakingPausesMicros{1'000, 5'000, 25'000};
 
 bool MayHaveOvertaken(const pb::ApplyRequest& entry, const pb::HomeReply& reply) {
@@ -21,6 +22,13 @@ bool MayHaveOvertaken(const pb::ApplyRequest& entry, const pb::HomeReply& reply)
   const PkState needed = FromProto(entry.previous());
   return reply.granted() && !reply.applied() && held.epoch == needed.epoch &&
          held.seq < needed.seq && needed.seq - held.seq <= kMaxWaiting;
+}
+
+// An epoch has one history, so a later state of it includes the transaction.
+bool IsAhead(const pb::ApplyRequest& entry, const pb::HomeReply& reply) {
+  const PkState held = FromProto(reply.state());
+  const PkState next = FromProto(entry.next());
+  return reply.granted() && held.epoch == next.epoch && held.seq > next.seq;
 }
 
 }  // namespace
@@ -154,6 +162,9 @@ Task<void> Pusher::PushTo(env::NodeId home, Reign reign, Entry entry,
       }
       co_await env::SleepFor(scheduler_, pause);
       reply = co_await Call(home, Method::kApply, *body, timeout);
+    }
+    if (reply.ok() && IsAhead(*entry, *reply) && round->IsDecided()) {
+      co_return;
     }
     if (reply.ok() && reply->granted() && !reply->applied()) {
       const PkState next = FromProto(entry->next());
