@@ -13,10 +13,12 @@
     record_format.py BIN_DIRECTORY roster       the same, one without a vote and one removed
     record_format.py BIN_DIRECTORY moments      two with moments and an unfinished draft
     record_format.py BIN_DIRECTORY standalone   a standalone store of format 6
+    record_format.py BIN_DIRECTORY steps        two machines with a step in history, and one unsent
 
 Needs root. A format is recorded once; never record it again to make a test pass."""
 
 import contextlib
+import json
 import os
 import sys
 import time
@@ -188,11 +190,31 @@ def record_moments() -> None:
         save(fixtures.FORMAT_5, "moments", cluster.base, ["node1", "node2"], state)
 
 
+def record_steps() -> None:
+    with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+        left, right = cluster.set_up()
+        # History holds one step alone, so that thinning has none to merge it with.
+        cluster.kvfs(1, "history", "--keep", "off", left.path)
+        harness.run(["sh", "-ec", "echo old > removed"], cwd=left.path)
+        cluster.kvfs(1, "history", "--keep", "10y", left.path)
+        cluster.kvfs(1, "sync", left.path)
+        harness.run(["setsid", "-w", "rm", "removed"], cwd=right.path)
+        cluster.kvfs(2, "sync", right.path)
+        right.stop()
+        harness.run(["setsid", "-w", "mkdir", "unsent"], cwd=left.path)
+        steps = json.loads(cluster.kvfs(1, "history", "--json", left.path))["groups"]
+        state = {"steps": {step["program"]: step["id"] for step in steps},
+                 "tree": fixtures.describe(left.path)}
+        left.stop()
+        save(fixtures.FORMAT_6, "steps", cluster.base, ["node1", "node2"], state)
+
+
 def main():
     recorders = {"journals": record_journals, "branch_log": record_branch_log, "positions": record_positions,
                  "features": lambda: record_joined(fixtures.FORMAT_5), "contents": record_contents,
                  "history": record_history, "thin": record_thin, "half_saved": record_half_saved,
                  "derived": record_derived, "roster": record_roster, "moments": record_moments,
+                 "steps": record_steps,
                  "standalone": lambda: record_standalone(fixtures.FORMAT_6, "standalone", is_encrypted=False)}
     if len(sys.argv) != 3 or sys.argv[2] not in recorders:
         sys.exit(__doc__)

@@ -328,6 +328,16 @@ class JoinedStores(StoreChecks):
             cluster.machine(1).start()
             wait_for("the end of the draft", lambda: read(top + "/draft") == "", 60)
 
+    def test_steps_in_history_and_in_an_unsent_record(self):
+        with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
+            steps = fixtures.unpack(fixtures.FORMAT_6, "steps", cluster.base)["steps"]
+            top = cluster.machine(2).start().path
+            cluster.kvfs(2, "undo", top, "--id", steps["rm"])
+            self.assertEqual(read(top + "/removed"), "old\n")
+            cluster.machine(1).start()
+            wait_for("the unsent step", lambda: os.path.exists(top + "/unsent"), 60)
+            self.assertRegex(cluster.kvfs(2, "history", top), steps["mkdir"] + " .* mkdir ")
+
     def test_thin_machine_with_local_files(self):
         with fixtures.machines(2, fixtures.JoinedMachines) as cluster:
             fixtures.unpack(fixtures.FORMAT_5, "thin", cluster.base)
