@@ -79,6 +79,8 @@ class Conflicts(unittest.TestCase):
             terminal.read_until("[q]uit:")
             self.on(f"echo meanwhile >> {third}")
             terminal.type("2")
+            self.assertRegex(terminal.read_until("[q]uit:"), r"(?s)nothing was done.*\+meanwhile")
+            terminal.type("s")
             code, said = terminal.finish()
         self.assertEqual(code, 2, said)
         self.assertEqual(self.on(f"grep -h 'by\\|mean' {first} {second} {third}").splitlines(),
