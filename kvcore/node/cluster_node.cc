@@ -238,7 +238,10 @@ bool ClusterNode::IsAlive(env::NodeId node) const {
 
 replication::pb::TransfersReply ClusterNode::Transfers() const {
   auto progress = mover_->Progress();
-  progress.set_to_erase(eraser_->left());
+  // The eraser counts only once it has looked, and a node that leaves must not seem done till then.
+  const bool has_yet_to_look =
+      layouts()->newest().FindMember(options_.self) == nullptr && !eraser_->HasHandedOverChunks();
+  progress.set_to_erase(std::max<uint32_t>(eraser_->left(), has_yet_to_look ? 1 : 0));
   const uint64_t layout = layouts()->current().id().number;  // first: by no older one is one begun
   if (const auto branched = replica_->branches.List({}, 1);
       branched.ok() && branched->empty() && !HidesChunks() && !journal_->HasUnmergedRecords()) {

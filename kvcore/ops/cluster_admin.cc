@@ -293,8 +293,10 @@ Task<AdminResponse> ClusterAdmin::CheckOkToStop(admin::NodeChoice choice) {
     co_return ErrorResponse(stopping.status());
   }
   co_await Survey(node_, layouts, SurveyScope::kCluster, &lines);
+  const NodePairs apart =
+      co_await ProbeLinks(node_, LinksNeeded(layouts->current(), lines, *stopping));
   AdminResponse response;
-  *response.mutable_ok_to_stop() = CheckStop(*layouts, lines, *stopping);
+  *response.mutable_ok_to_stop() = CheckStop(*layouts, lines, *stopping, apart);
   co_return response;
 }
 

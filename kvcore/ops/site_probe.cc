@@ -20,7 +20,45 @@ Task<bool> AnswersPing(replication::Peers* peers, env::NodeId peer) {
   co_return answer.ok();
 }
 
+// It asks twice for the same reason.
+Task<bool> RelaysTo(replication::Peers* peers, env::NodeId relay, env::NodeId peer) {
+  admin::AdminRequest inner;
+  inner.mutable_members();
+  admin::AdminRequest request;
+  request.mutable_relay()->set_node_id(peer);
+  request.mutable_relay()->set_request(inner.SerializeAsString());
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    Bytes body = request.SerializeAsString();
+    const Result<Bytes> answer =
+        co_await peers->Call(relay, replication::Method::kAdmin, std::move(body), kSiteProbeMicros);
+    admin::AdminResponse response;
+    if (answer.ok() && response.ParseFromString(*answer) && response.has_relay()) {
+      co_return true;
+    }
+  }
+  co_return false;
+}
+
 }  // namespace
+
+Task<std::vector<std::pair<env::NodeId, env::NodeId>>> ProbeLinks(
+    node::ClusterNode* node, std::vector<std::pair<env::NodeId, env::NodeId>> pairs) {
+  std::vector<Task<bool>> probes;
+  probes.reserve(pairs.size());
+  for (const auto& [one, other] : pairs) {
+    // A call to this node itself has no time limit.
+    probes.push_back(one == node->self() ? RelaysTo(node->peers(), other, one)
+                                         : RelaysTo(node->peers(), one, other));
+  }
+  std::vector<std::pair<env::NodeId, env::NodeId>> apart;
+  for (size_t i = 0; i < probes.size(); ++i) {
+    const bool is_linked = co_await probes[i];
+    if (!is_linked) {
+      apart.push_back(pairs[i]);
+    }
+  }
+  co_return apart;
+}
 
 Task<admin::SiteProbeResponse> ProbeSites(node::ClusterNode* node) {
   admin::SiteProbeResponse response;

@@ -1,6 +1,7 @@
 #include "kvcore/ops/stop_check.h"
 
 #include <algorithm>
+#include <format>
 #include <map>
 #include <set>
 #include <string>
@@ -87,7 +88,47 @@ void CheckSiteLinks(const RemainingNodes& remaining, admin::OkToStopResponse* re
   }
 }
 
+// A full node still takes part in a quorum, but a write that needs its copy fails.
+void CheckSpace(const admin::NodeStatus& line, admin::OkToStopResponse* response) {
+  constexpr uint64_t kNeededBytes = 64U << 20;
+  constexpr uint64_t kNeededPartOfSmallDisk = 10;
+  if (line.available_bytes() <
+      std::min(kNeededBytes, line.capacity_bytes() / kNeededPartOfSmallDisk)) {
+    AddObstacle("disk-full", std::format("Node {} has no space for new files.", line.node_id()),
+                "Make room on its disk first.", response);
+  }
+}
+
+bool Remains(const admin::NodeStatus& line, const std::vector<env::NodeId>& stopping) {
+  return line.state() == "up" && line.answers() && !std::ranges::contains(stopping, line.node_id());
+}
+
 }  // namespace
+
+NodePairs LinksNeeded(const ring::Layout& layout, const std::vector<admin::NodeStatus>& lines,
+                      const std::vector<env::NodeId>& stopping) {
+  std::set<env::NodeId> remaining;
+  for (const admin::NodeStatus& line : lines) {
+    if (Remains(line, stopping)) {
+      remaining.insert(line.node_id());
+    }
+  }
+  std::set<std::pair<env::NodeId, env::NodeId>> pairs;
+  for (uint32_t partition = 0; partition < layout.partition_count(); ++partition) {
+    std::vector<env::NodeId> voters = layout.PreferenceList(partition);
+    if (std::erase_if(voters, [&](env::NodeId node) { return !remaining.contains(node); }) == 0) {
+      continue;
+    }
+    for (const env::NodeId one : voters) {
+      for (const env::NodeId other : voters) {
+        if (one < other) {
+          pairs.emplace(one, other);
+        }
+      }
+    }
+  }
+  return {pairs.begin(), pairs.end()};
+}
 
 Result<std::vector<env::NodeId>> ChooseNodes(const admin::NodeChoice& choice,
                                              const std::vector<admin::NodeStatus>& lines) {
@@ -120,7 +161,8 @@ Result<std::vector<env::NodeId>> ChooseNodes(const admin::NodeChoice& choice,
 
 admin::OkToStopResponse CheckStop(const ring::RingView& layouts,
                                   const std::vector<admin::NodeStatus>& lines,
-                                  const std::vector<env::NodeId>& stopping) {
+                                  const std::vector<env::NodeId>& stopping,
+                                  const NodePairs& apart) {
   admin::OkToStopResponse response;
   response.mutable_nodes()->Add(stopping.begin(), stopping.end());
   RemainingNodes remaining;
@@ -128,8 +170,9 @@ admin::OkToStopResponse CheckStop(const ring::RingView& layouts,
   for (const admin::NodeStatus& line : lines) {
     if (std::ranges::contains(stopping, line.node_id())) {
       CheckHandoffs(line, &response);
-    } else if (line.state() == "up" && line.answers()) {
+    } else if (Remains(line, stopping)) {
       remaining[line.node_id()] = &line;
+      CheckSpace(line, &response);
     }
     is_changing = is_changing || line.layout_number() > layouts.newest().id().number;
   }
@@ -140,6 +183,10 @@ admin::OkToStopResponse CheckStop(const ring::RingView& layouts,
   }
   CheckPartitions(layouts.current(), remaining, &response);
   CheckSiteLinks(remaining, &response);
+  for (const auto& [one, other] : apart) {
+    AddObstacle("nodes-apart", std::format("Nodes {} and {} cannot reach each other.", one, other),
+                "Check the network between them.", &response);
+  }
   return response;
 }
 

@@ -16,12 +16,18 @@
 namespace kvfs::ops {
 namespace {
 
+client::ClusterClientOptions OptionsOfMount() {
+  client::ClusterClientOptions options = node::test::SimNodes::ClientOptions();
+  options.refuses_changes = true;
+  return options;
+}
+
 // Nodes are named by their ids here, which SimNodes counts from 0.
 class AdministeredNodes {
  public:
   AdministeredNodes(uint64_t seed, size_t nodes, size_t sites = 1)
       : cluster_(seed, nodes, true, true, 0, sites),
-        client_(cluster_.AnotherClient(0, node::test::SimNodes::ClientOptions(false))) {
+        client_(cluster_.AnotherClient(0, OptionsOfMount())) {
     for (env::NodeId id = 1; id <= nodes; ++id) {
       Attach(id);
     }
@@ -78,16 +84,18 @@ class AdministeredNodes {
   }
 
   // Returns whether the write of a new file was acknowledged.
-  bool Write() {
+  ::testing::AssertionResult Write() {
     const Bytes name = "file" + std::to_string(++writes_);
+    const Bytes content = ContentOf(name);
     client::Commit commit;
-    commit.chunks.push_back({Sha256(ContentOf(name)), {1, writes_, 0, 0}, ContentOf(name)});
+    commit.chunks.push_back({Sha256(content), {1, writes_, 0, 0}, content});
     commit.txns.push_back(node::test::Put(name, "ck", "value"));
-    const bool is_acknowledged = cluster_.Run(client_->Submit(std::move(commit))).status.ok();
-    if (is_acknowledged) {
-      files_.push_back(name);
+    const Status status = cluster_.Run(client_->Submit(std::move(commit))).status;
+    if (!status.ok()) {
+      return ::testing::AssertionFailure() << status.ToString();
     }
-    return is_acknowledged;
+    files_.push_back(name);
+    return ::testing::AssertionSuccess();
   }
   void ExpectAllReadable() {
     for (const Bytes& name : files_) {
@@ -206,7 +214,12 @@ TEST_P(RandomOutages, OkToStopKeepsFilesUsableAndPassingStatusMeansAllCopies) {
     }
   }
   nodes_.AwaitHealth();
-  EXPECT_TRUE(StopIfAllowed({2}));
+  // The node that is asked may learn of the last restart later than the one that has passed.
+  int refusals = 0;
+  for (; refusals < 30 && !StopIfAllowed({2}); ++refusals) {
+    nodes_.RunFor(kSecond);
+  }
+  EXPECT_LT(refusals, 30);
 }
 INSTANTIATE_TEST_SUITE_P(Seeds, RandomOutages, ::kvfs::test::SeedParameters(4));
 
@@ -216,6 +229,23 @@ TEST(StopCheck, AllowsOneOfThreeNodesButNotASecond) {
   EXPECT_FALSE(nodes.IsOkToStop(1, {2, 3}));
   nodes.Kill(3);
   EXPECT_FALSE(nodes.IsOkToStop(1, {2}));
+}
+
+TEST(StopCheck, RefusesWhileARemainingNodeIsFull) {
+  AdministeredNodes nodes(/*seed=*/1, /*nodes=*/3);
+  std::vector<admin::NodeStatus> lines(3);
+  for (size_t i = 0; i < lines.size(); ++i) {
+    lines[i].set_node_id(i + 1);
+    lines[i].set_state("up");
+    lines[i].set_answers(true);
+    lines[i].set_capacity_bytes(1U << 30);
+    lines[i].set_available_bytes(i == 2 ? 0 : 1U << 29);
+  }
+  const auto layouts = nodes.cluster().node(0)->layouts();
+  EXPECT_TRUE(CheckStop(*layouts, lines, {3}, {}).obstacles().empty());
+  const admin::OkToStopResponse refused = CheckStop(*layouts, lines, {2}, {});
+  ASSERT_EQ(refused.obstacles_size(), 1);
+  EXPECT_EQ(refused.obstacles(0).kind(), "disk-full");
 }
 
 TEST(StopCheck, RefusesUnknownNamesAndAnEmptyChoice) {

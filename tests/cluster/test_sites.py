@@ -167,6 +167,16 @@ class Operating(KeyedCluster):
         self.assertEqual(chunks[3], chunks[1])
         self.admin("ok-to-stop", "2")
 
+    def test_node_may_not_stop_while_the_other_two_are_apart(self):
+        self.start(3, 3)
+        self.network.cut([2], [3])
+        self.network.cut([3], [2])
+        refused = self.admin("ok-to-stop", "1", check=False)
+        self.assertEqual(refused.returncode, 2)
+        self.assertIn("nodes-apart", refused.stdout)
+        self.network.heal()
+        self.admin("ok-to-stop", "1", "--timeout", "60")
+
     def test_verify_passes_while_a_program_writes(self):
         self.start(3, 3)
         writer = subprocess.Popen(["sh", "-c", "while :; do echo x > $0; done", self.mount(1, 1) / "file"])
@@ -206,6 +216,17 @@ class Operating(KeyedCluster):
         self.assertTrue(has_key())
         self.admin("leave", "4", "--wait")
         self.assertFalse(has_key())
+
+    def test_leaver_hands_all_chunks_over_before_its_key_is_revoked(self):
+        self.start(4, 4)
+        top = self.mount(1, 1)
+        for number in range(20):
+            save(top / str(number), 100_000)
+        self.admin("leave", "4", "--wait")
+        self.cluster.stop(4)
+        checked = run([binary("kvfs-admin"), "fsck", "--json", self.cluster.data(4)], check=False,
+                      stderr=subprocess.PIPE)
+        self.assertEqual(json.loads(checked.stdout)["chunks"], 0)
 
     def test_clients_are_listed_with_their_locks(self):
         self.start(3, 3)
