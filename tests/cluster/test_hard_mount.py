@@ -66,6 +66,8 @@ class HardMount(OperatedCluster):
         program = self.spawn("mkdir", self.top / "directory")
         time.sleep(8)
         self.assertIsNone(program.poll())
+        status = harness.run([harness.binary("kvfs"), "status", self.top], check=False, timeout=40)
+        self.assertEqual(status.returncode, 2, status.stdout)
         program.terminate()
         self.assertNotEqual(program.wait(8), 0)
 

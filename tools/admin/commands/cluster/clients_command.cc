@@ -124,6 +124,10 @@ Result<int> ClientsCommand(const AdminFlags& flags, bool skips_locks) {
   ops::AdminRequest request;
   request.mutable_clients();
   KVFS_ASSIGN_OR_RETURN(const auto answers, AskEveryNode(asker.get(), request));
+  const auto has_answered = [](const NodeAnswer& answer) { return answer.response.ok(); };
+  if (!answers.empty() && std::ranges::none_of(answers, has_answered)) {
+    return answers.front().response.error();
+  }
   const ClientsListing clients = ListClients(answers, NameClientKeys(asker.get()));
   nlohmann::json result = {{"clients", clients.objects}, {"silent", nlohmann::json::array()}};
   std::string text = clients.rows.empty()
@@ -150,7 +154,7 @@ Result<int> ClientsCommand(const AdminFlags& flags, bool skips_locks) {
   } else {
     PrintText(text);
   }
-  return kExitOk;
+  return std::ranges::all_of(answers, has_answered) ? kExitOk : kExitProblems;
 }
 
 }  // namespace kvfs::tools

@@ -54,8 +54,10 @@ Status RevokeLeaverKey(Asker* asker, const admin::Key& key, bool wait) {
   *request.mutable_keys()->mutable_key() = key;
   const auto revoked = asker->Ask(request);
   if (!revoked.ok()) {
+    // If this command uses that very key, the revocation cuts off its own answer.
     return revoked.status().Annotate("node " + id +
-                                     " has left, but its key needs `kvfs-admin keys remove`");
+                                     " has left; with another key, check in `kvfs-admin keys list` "
+                                     "that its key is gone");
   }
   PrintLine(stderr, "revoked the key of node %s", id.c_str());
   return Status::Ok();

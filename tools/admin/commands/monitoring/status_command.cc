@@ -1,5 +1,6 @@
 #include "tools/admin/commands/monitoring/status_command.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <memory>
@@ -14,15 +15,36 @@
 #include "tools/admin/connect/mount_queries.h"
 #include "tools/admin/render/overview.h"
 #include "tools/admin/render/print.h"
+#include "tools/common/os/mounts.h"
+#include "tools/common/os/paths.h"
 #include "tools/common/os/process.h"
+#include "tools/common/server/admin_channel.h"
 
 namespace kvfs::tools {
 namespace {
 
+// Names a mount by its data directory, because calls on the mount wait while its nodes are away.
+AdminFlags WithoutTouchingMount(AdminFlags flags) {
+  const std::vector<MountEntry> mounts = ReadMounts();
+  std::optional<MountEntry> mount;
+  if (!flags.store.empty()) {
+    const Result<std::string> path = CanonicalPath(flags.store);
+    mount = path.ok() ? MountAt(mounts, *path) : std::nullopt;
+  } else if (std::ranges::count_if(mounts, &MountEntry::is_kvfs) == 1) {
+    mount = *std::ranges::find_if(mounts, &MountEntry::is_kvfs);
+  }
+  if (flags.peer.empty() && mount.has_value() && mount->is_kvfs() &&
+      ConnectInDirectory(mount->source).ok()) {
+    flags.store = mount->source;
+  }
+  return flags;
+}
+
 // Queries the daemon that the flags name. For a cluster mount, adds the cluster's status.
 class StatusSource {
  public:
-  static Result<std::unique_ptr<StatusSource>> Open(const AdminFlags& flags) {
+  static Result<std::unique_ptr<StatusSource>> Open(const AdminFlags& given) {
+    const AdminFlags flags = WithoutTouchingMount(given);
     auto source = std::make_unique<StatusSource>();
     KVFS_ASSIGN_OR_RETURN(source->daemon_, Asker::Open(flags));
     if (flags.peer.empty()) {
