@@ -71,7 +71,8 @@ class BusyFolder(unittest.TestCase):
     def test_each_undo_goes_further_back_and_passes_over_minor_changes(self):
         self.on(1, "repository; echo 0 > log; kvfs sync .")
         self.commands("echo precious >> base; touch mark", "git reset -q --hard", "touch base")
-        self.commands("git status -s", "echo 1 >> log", "cp base ../same; cp ../same base", "echo x > .~lock.a#")
+        self.commands("git status -s", "echo 1 >> log", "cp base ../same; cp ../same base",
+                      "echo x > .~lock.a#")
         said = self.on(1, "kvfs undo")
         for reason in ("lock or swap file", "saved a file unchanged", "appended lines", "2 more such steps"):
             self.assertIn(reason, said)
@@ -92,7 +93,8 @@ class BusyFolder(unittest.TestCase):
 
     def test_moves_of_directories_are_undone_and_redone(self):
         for number, line in enumerate(("mkdir n; mv site n", "rm -r site; mv site.new site",
-                                       "mv site old; mv site.new site", "mkdir z; mv site.new z; rm -r site")):
+                                       "mv site old; mv site.new site",
+                                       "mkdir z; mv site.new z; rm -r site")):
             with self.subTest(line):
                 self.commands(f"rm -rf *; mkdir site site.new; echo old{number} | tee site/a site/b",
                               "echo new | tee site.new/a site.new/c")

@@ -368,7 +368,7 @@ TEST_F(FiveMachines, HistorySurvivesTheCopyOfAnotherTree) {
   ASSERT_TRUE(nodes_.Run(mounts_[kB].vfs->history()->SetPeriod(365 * kDay)).ok());
   Write(kB, "note", "first");
   Write(kB, "gone", Chunks("g"));
-  Sleep(20 * kSecond);
+  Sleep(3 * kDay);  // thinning keeps a state that has lasted so long
   const int64_t then = fs::history::WallMicros(mounts_[kB].env.clock);
   Sleep(kSecond);
   Write(kB, "note", "second");
@@ -378,16 +378,22 @@ TEST_F(FiveMachines, HistorySurvivesTheCopyOfAnotherTree) {
   ASSERT_TRUE(VotersBecome(kA, {kA}));
   Write(kA, "note", "third");
   Remove(kA, "gone");
-  Sleep(kHour);
+  Sleep(31 * kDay);
+  Write(kA, "later", "x");
+  Sleep(60 * kSecond);
   ASSERT_EQ(CountKeys(kA, journal::Table::kRecord), 0U) << "B could catch up without a copy";
-  LetIn(kA, kB);
-  RunOnly({kA, kB});
-  ASSERT_TRUE(Within(60 * kSecond, [&] { return Read(kB, "note") == "third"; }));
   const auto past = [&](const char* path) {
     const fs::history::RewindRequest request{.path = path, .at = then};
     const auto piece = nodes_.Run(mounts_[kB].vfs->history()->Read(&request, 0));
     return piece.ok() ? piece->bytes : "errno " + std::to_string(piece.error().value());
   };
+  RunOnly({kB});
+  Sleep(kHour);
+  ASSERT_EQ(past("/note"), "first");
+  RunOnly({kA});
+  LetIn(kA, kB);
+  RunOnly({kA, kB});
+  ASSERT_TRUE(Within(60 * kSecond, [&] { return Read(kB, "note") == "third"; }));
   EXPECT_EQ(past("/note"), "first");
   EXPECT_TRUE(past("/gone") == Chunks("g"));
 }
