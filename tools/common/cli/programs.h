@@ -20,13 +20,14 @@ inline std::string_view ProgramWithCommand(std::string_view word) {
                  "umount",  "unpin",    "resolve", "space",   "undo",    "vault"})) {
     return "kvfs";
   }
-  if (is_one_of({"abort",          "apply",   "backup",  "backups",    "bench",     "checkpoint",
-                 "config",         "engine",  "explain", "export",     "fsck",      "gc",
-                 "hints",          "keygen",  "keys",    "kv",         "log-level", "members",
-                 "metrics",        "plan",    "profile", "quota",      "recover",   "repair",
-                 "replace",        "restore", "ring",    "rotate-key", "salvage",   "scrub",
-                 "support-bundle", "top",     "trace",   "transfers",  "trash",     "verify",
-                 "wait-converged"})) {
+  if (is_one_of(
+          {"abort",          "apply",   "backup",      "backups",    "bench",     "checkpoint",
+           "config",         "engine",  "explain",     "export",     "fsck",      "gc",
+           "hints",          "keygen",  "keys",        "kv",         "log-level", "members",
+           "metrics",        "plan",    "profile",     "quota",      "recover",   "repair",
+           "replace",        "restore", "ring",        "rotate-key", "salvage",   "scrub",
+           "support-bundle", "top",     "trace",       "transfers",  "trash",     "verify",
+           "wait-converged", "clients", "maintenance", "ok-to-stop"})) {
     return "kvfs-admin";
   }
   return {};
